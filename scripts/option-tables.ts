@@ -6,7 +6,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { expectedOf } from '../src/config/field-errors.js';
-import { type Field, formOf, isData, type Shape, unitNameOf } from '../src/config/field.js';
+import { type Field, formOf, isAllowedInFile, type Shape, findShortName } from '../src/config/field.js';
 import { defaultOf } from '../src/config/json-schema.js';
 import { durationToText, sizeToText } from '../src/config/units.js';
 import { headingToAnchor } from '../test/docs/links.js';
@@ -125,7 +125,7 @@ export function listRows(group: Field, prefix: string): readonly Row[] {
   const shape = shapeOf(group);
   return Object.entries(shape).flatMap(([own, field]) => {
     if (field.traits.isOld === true) return [];
-    const name = prefix + (unitNameOf(shape, own, field) ?? own);
+    const name = prefix + (findShortName(shape, own, field) ?? own);
     return [{ name, field }, ...listRows(field, `${name}.`)];
   });
 }
@@ -162,7 +162,7 @@ function takenBy(field: Field): string {
   const form = formOf(field);
   if (form.kind === 'either') {
     const current = form.choices.filter((one) => one.traits.isOld !== true);
-    return [...new Set((isData(field) ? current.filter(isData) : current).map(takenBy))].join(' or ');
+    return [...new Set((isAllowedInFile(field) ? current.filter(isAllowedInFile) : current).map(takenBy))].join(' or ');
   }
   if (form.kind === 'choice') return [...new Set(form.words.map((word) => `\`${word}\``))].join(', ');
   if (form.kind === 'code') return codeTypes[expectedOf(field)] ?? 'object';

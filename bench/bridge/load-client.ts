@@ -29,7 +29,7 @@ export class LoadClient {
     this.#machine = new ClientMachine(
       0,
       login,
-      { answerMs: Infinity, inFlightMax: 1000, packetBytesMax: 1000 },
+      { responseTimeoutMs: Infinity, inFlightMax: 1000, packetBytesMax: 1000 },
       {
         connected: ignore,
         skipped: ignore,

@@ -31,7 +31,7 @@ export function writeBacklog(folder: string, bytes: number): void {
       const content = isLast ? makeBatch() : { count: recordsPerFile, body: removedRecords(recordsPerFile) };
       const pending = PendingBatch.copy(content, 1000 + file, 0);
       pending.first = first + batch * recordsPerBatch;
-      writeSync(handle, pending.seal({ life: 1, seed: segment.seed, synced: pending.first }, crc32));
+      writeSync(handle, pending.seal({ generation: 1, seed: segment.seed, synced: pending.first }, crc32));
     }
     if (!isLast) ftruncateSync(handle, fileBytes);
     closeSync(handle);

@@ -16,7 +16,7 @@ export interface LabMachine {
   readonly nextAt: number;
   readonly view: SwimView;
   readonly counts: Readonly<SwimCounts>;
-  comeUp(now: MonotonicMs, out: SwimEffects): void;
+  startAlone(now: MonotonicMs, out: SwimEffects): void;
   receive(now: MonotonicMs, from: string, bytes: Uint8Array, out: SwimEffects): void;
   tick(now: MonotonicMs, out: SwimEffects): void;
 }
@@ -64,7 +64,7 @@ export class GatedMachine implements LabMachine {
     this.tick(now, out);
   }
 
-  comeUp(now: MonotonicMs, out: SwimEffects): void {
+  startAlone(now: MonotonicMs, out: SwimEffects): void {
     this.#engine.joiner.comeUp(now, out);
   }
 
@@ -108,7 +108,7 @@ export class GatedMachine implements LabMachine {
     };
     const count = this.#isBlocked ? 1 : options.gossipFanout;
     pickSlots(parts.random, { capacity: table.capacity, count }, isListener, this.#picked);
-    for (const slot of this.#picked) if (parts.gossip.size > 0) outbox.sendUpdates(slot, out);
+    for (const slot of this.#picked) if (parts.updateQueue.size > 0) outbox.sendUpdates(slot, out);
     this.#gossipStuck = this.#isBlocked;
   }
 }

@@ -140,7 +140,7 @@ export class Lab {
   }
 
   comeUp(node: LabNode): void {
-    node.machine.comeUp(toMonotonicMs(this.#now), this.#outOf(node));
+    node.machine.startAlone(toMonotonicMs(this.#now), this.#outOf(node));
     this.#arm(node);
   }
 
@@ -251,7 +251,7 @@ export class Lab {
       },
       random: this.#random.fork(`${name} ${epoch}`),
       catalogue: this.#catalogue,
-      ...(known === undefined ? {} : { known }),
+      ...(known === undefined ? {} : { initialMembers: known }),
     };
     const now = toMonotonicMs(this.#now);
     return this.#isGated ? new GatedMachine(now, setup) : new SwimMachine(now, setup);
@@ -271,7 +271,7 @@ export class Lab {
         const node = this.nodes[index];
         if (node !== undefined) this.onEvent?.(node, kind, member);
       },
-      phased: () => undefined,
+      phaseChanged: () => undefined,
       refused: () => undefined,
     };
   }

@@ -107,10 +107,10 @@ function measureMemory(tell: Teller, members: number): void {
     send: () => undefined,
     exchange: () => undefined,
     changed: () => undefined,
-    phased: () => undefined,
+    phaseChanged: () => undefined,
     refused: () => undefined,
   };
-  machine.comeUp(toMonotonicMs(0), out);
+  machine.startAlone(toMonotonicMs(0), out);
   const learn = (from: number, to: number): void => {
     for (let index = from; index < to; index += 1) {
       const [name, epoch] = [`node-${index}`, 1_767_225_600_000_000 + index];

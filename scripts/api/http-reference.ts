@@ -14,7 +14,7 @@ export async function createHttpReference(page: string): Promise<string> {
   );
   const commands = new Map(
     (await loadCommands()).flatMap((one) =>
-      one.kind === 'command' ? [[nameOf(one.usage), one.noAddress] as const] : [],
+      one.kind === 'command' ? [[nameOf(one.usage), one.whyNoEndpoint] as const] : [],
     ),
   );
   const withAddress = new Set<string>();

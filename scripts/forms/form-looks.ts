@@ -3,8 +3,8 @@
  * of a group or field, such as `product.properties.unit`. A field that is not named here still gets its input.
  */
 import { adminAreas } from '../../src/cluster/access/api.js';
-import { limitsOf } from '../../src/features/devices/models/native-model.js';
-import { type FormSchema, itemOf } from '../../web/forms/form-schema.js';
+import { constraintsByType } from '../../src/features/devices/models/native-model.js';
+import { type FormSchema, itemSchemaOf } from '../../web/forms/form-schema.js';
 
 /** Keywords for the schema of a field, or what changes it. */
 export type FieldLook = FormSchema | ((schema: FormSchema) => FormSchema);
@@ -67,8 +67,8 @@ const reports = ['/device/{product}/{device}/message/property/report', '/device/
 
 /** A limit of a value is offered for the types that have it. */
 const limitLooks = Object.fromEntries(
-  [...new Set(Object.values(limitsOf).flat())].map((limit): [string, FormSchema] => {
-    const types = Object.entries(limitsOf).flatMap(([type, limits]) => (limits.includes(limit) ? [type] : []));
+  [...new Set(Object.values(constraintsByType).flat())].map((limit): [string, FormSchema] => {
+    const types = Object.entries(constraintsByType).flatMap(([type, limits]) => (limits.includes(limit) ? [type] : []));
     return [`product.properties.${limit}`, { onlyIf: ['type', types] }];
   }),
 );
@@ -148,6 +148,6 @@ export const fieldLooks: Readonly<Record<string, FieldLook>> = {
   [`${bridge}.forwards.columns`]: (schema) => ({
     ...schema,
     noun: 'column',
-    additionalProperties: { ...itemOf(schema), examples: ['device, or value.properties.temperature'] },
+    additionalProperties: { ...itemSchemaOf(schema), examples: ['device, or value.properties.temperature'] },
   }),
 };

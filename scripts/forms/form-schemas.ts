@@ -5,11 +5,11 @@ import {
   type Field,
   type Form,
   formOf,
-  isData,
+  isAllowedInFile,
   type LeafForm,
   type Range,
   type Shape,
-  unitNameOf,
+  findShortName,
 } from '../../src/config/field.js';
 import { descriptionOf, defaultOf } from '../../src/config/json-schema.js';
 import { choice, fields } from '../../src/config/kinds.js';
@@ -45,7 +45,7 @@ class PartWriter {
     if (form.kind === 'list') {
       return { type: 'array', items: this.write(form.item, place), ...(form.single !== false && { isSingle: true }) };
     }
-    if (form.kind === 'either') return this.#writeChoices(form.choices.filter(isData), place);
+    if (form.kind === 'either') return this.#writeChoices(form.choices.filter(isAllowedInFile), place);
     if (form.kind !== 'union') return leafToSchema(form, field, place);
     const { tag, groups } = form;
     const toChoice = (word: string, shape: Shape): FormSchema => ({
@@ -70,8 +70,8 @@ class PartWriter {
   #writeGroup(shape: Shape, place: string): FormSchema {
     const properties: Record<string, FormSchema> = {};
     const required: string[] = [];
-    for (const [long, field] of Object.entries(shape).filter(([, one]) => isData(one))) {
-      const name = unitNameOf(shape, long, field) ?? long;
+    for (const [long, field] of Object.entries(shape).filter(([, one]) => isAllowedInFile(one))) {
+      const name = findShortName(shape, long, field) ?? long;
       const aliases = [...(name === long ? [] : [long]), ...(field.traits.aliases ?? [])];
       const [description, defaultValue] = [descriptionOf(field), defaultOf(field, true)];
       const schema = {

@@ -4,7 +4,7 @@
  * Each comment also gets the default that the option declares, as the manual shows it.
  */
 import ts from 'typescript';
-import { type Field, formOf, type Shape, unitNameOf } from '../../src/config/field.js';
+import { type Field, formOf, type Shape, findShortName } from '../../src/config/field.js';
 import { loadDescribed } from '../described-fields.js';
 import { describeField } from '../option-tables.js';
 
@@ -102,7 +102,7 @@ function byBothNames(shape: Shape): Map<string, Field> {
   return new Map(
     Object.entries(shape).flatMap(([name, field]) => [
       [name, field],
-      [unitNameOf(shape, name, field) ?? name, field],
+      [findShortName(shape, name, field) ?? name, field],
     ]),
   );
 }

@@ -1,7 +1,7 @@
 /** The generated parts of the reference of commands. */
 import { commonFlags, loadCommands } from '../../src/cli/add-commands.js';
 import type { configFields, flagFields } from '../../src/cli/config-fields.js';
-import { type Field, formOf, type Shape, unitNameOf } from '../../src/config/field.js';
+import { type Field, formOf, type Shape, findShortName } from '../../src/config/field.js';
 import { findSettings, isRepeated } from '../../src/config/settings.js';
 import type { Command, CommandGroup } from '../../src/host/commands/command.js';
 import { loadDescribed } from '../described-fields.js';
@@ -40,7 +40,7 @@ export async function createNodeSettingTable(): Promise<string> {
     const { flag, variable, key, about } = field.traits;
     const [first = ''] = path;
     const inFile =
-      first in declared.flagFields.shape ? undefined : (names.get(field) ?? unitNameOf(shape, first, field));
+      first in declared.flagFields.shape ? undefined : (names.get(field) ?? findShortName(shape, first, field));
     const { fallback, meaning } = describeField(field);
     const repeated = flag !== undefined && isRepeated(field) ? ' The flag can be repeated.' : '';
     const inEnvironment = variable === undefined ? '' : ` **Variable:** ${toCode(variable)}.`;

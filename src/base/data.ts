@@ -4,7 +4,7 @@
  * and nothing else.
  *
  * Objects of another realm are data too. Scripts run by `node:vm` create them, and so does every Node function that a
- * Jest test calls. Codecs know only the classes of this realm, so `toOwnData` copies such objects first. With a
+ * Jest test calls. Codecs know only the classes of this realm, so `toDataOfThisRealm` copies such objects first. With a
  * `Replacer`, that copy also converts class instances to data.
  */
 import { isNumberList } from './collections/number-list.js';
@@ -39,7 +39,7 @@ export function findDataError(value: unknown, replace?: Replacer): DataError | u
  * Returns a value that codecs can carry: the value itself, or a copy in this realm when a part of it comes from another one.
  * Returns `notData` when a part of it is not data; `findDataError` says which.
  */
-export function toOwnData(value: unknown, replace?: Replacer): unknown {
+export function toDataOfThisRealm(value: unknown, replace?: Replacer): unknown {
   return isData(value, 0) ? value : copyData(value, 0, replace);
 }
 
@@ -48,7 +48,7 @@ export function cloneData(value: unknown, replace?: Replacer): unknown {
   return copyData(value, 0, replace);
 }
 
-/** The result of `toOwnData` for a value that is not data. */
+/** The result of `toDataOfThisRealm` for a value that is not data. */
 export const notData: unique symbol = Symbol('not data');
 
 /** Says whether there is a `Map` in a value that is data. Plain MessagePack maps can carry all other values. */
@@ -104,7 +104,7 @@ function isDataObject(value: object, depth: number, checkFieldLimits: CheckField
     return true;
   }
   const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null) return isBuiltIn(value, depth, checkFieldLimits);
+  if (prototype !== Object.prototype && prototype !== null) return isBuiltInData(value, depth, checkFieldLimits);
   const record = value as Readonly<Record<string, unknown>>;
   let count = 0;
   for (const key in record) {
@@ -116,7 +116,7 @@ function isDataObject(value: object, depth: number, checkFieldLimits: CheckField
   return true;
 }
 
-function isBuiltIn(value: object, depth: number, checkFieldLimits: CheckFieldLimits | undefined): boolean {
+function isBuiltInData(value: object, depth: number, checkFieldLimits: CheckFieldLimits | undefined): boolean {
   if (value instanceof Map) {
     checkedMapCount += 1;
     // Iterating over the entries would allocate an array for each.

@@ -17,7 +17,7 @@ const periodMs = 60_000;
  */
 const stacksMax = 30;
 /** Maximum number of errors that are logged from one chain of causes, which may be a cycle. */
-const errorsMax = 4;
+const causeChainLengthMax = 4;
 /** Maximum length of an error's name and message, so that the frames fit into the log field too. */
 const titleLengthMax = 300;
 /**
@@ -131,7 +131,11 @@ function isDeliberate(error: unknown): boolean {
 /** Formats an error and its chain of causes as one stack trace. */
 function formatStackWithCauses(first: Error): string {
   const parts: string[] = [];
-  for (let error: unknown = first; isError(error) && parts.length < errorsMax; error = readField(error, 'cause')) {
+  for (
+    let error: unknown = first;
+    isError(error) && parts.length < causeChainLengthMax;
+    error = readField(error, 'cause')
+  ) {
     const [name, stack, message] = [readField(error, 'name'), readField(error, 'stack'), errorText(error)];
     // Remove the message first. It may come from a client, and must not be mistaken for frames.
     const frames = typeof stack === 'string' ? toFrames(stack.replace(`: ${message}\n`, '\n')) : [];

@@ -50,11 +50,11 @@ export function toObjectBytes(value: unknown): number {
 /**
  * Like `toHeapBytes`, for a value that the user's program owns and may change, so the result is not cached. It stops
  * soon after `bytesMax` bytes, and follows neither cycles nor class instances. The contents of byte arrays lie outside
- * the heap, and are counted only with `countsBytes`.
+ * the heap, and are counted only with `includesByteArrays`.
  */
-export function toLiveBytes(value: unknown, bytesMax: number, countsBytes: boolean): number {
-  if (typeof value !== 'object' || value === null) return estimateBytes(value, 0, countsBytes);
-  const sum: BoundedEstimate = { bytes: 0, most: bytesMax, countsBytes, path: [] };
+export function estimateMutableBytes(value: unknown, bytesMax: number, includesByteArrays: boolean): number {
+  if (typeof value !== 'object' || value === null) return estimateBytes(value, 0, includesByteArrays);
+  const sum: BoundedEstimate = { bytes: 0, bytesMax: bytesMax, includesByteArrays, ancestors: [] };
   try {
     addValueBytes(value, 0, sum);
   } catch {
@@ -68,20 +68,20 @@ type Fields = Readonly<Record<string, unknown>>;
 interface BoundedEstimate {
   bytes: number;
   /** The traversal stops once `bytes` exceeds this. */
-  readonly most: number;
+  readonly bytesMax: number;
   /** Whether the contents of byte arrays are included. */
-  readonly countsBytes: boolean;
+  readonly includesByteArrays: boolean;
   /** The ancestors of the current object, by depth. */
-  readonly path: object[];
+  readonly ancestors: object[];
 }
 
 function addValueBytes(value: unknown, depth: number, sum: BoundedEstimate): void {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) {
-    sum.bytes += 8 + estimateBytes(value, 0, sum.countsBytes);
+    sum.bytes += 8 + estimateBytes(value, 0, sum.includesByteArrays);
     return;
   }
   sum.bytes += 72;
-  const { path } = sum;
+  const { ancestors: path } = sum;
   // Stop at a cycle, where the object is its own ancestor.
   for (let at = 0; at < depth; at += 1) if (path[at] === value) return;
   if (depth > depthMax) return;
@@ -90,7 +90,7 @@ function addValueBytes(value: unknown, depth: number, sum: BoundedEstimate): voi
 }
 
 function addChildBytes(value: object, depth: number, sum: BoundedEstimate): void {
-  const { most } = sum;
+  const { bytesMax: most } = sum;
   if (Array.isArray(value)) {
     if (most - sum.bytes > numberListCheckBytesMin && isNumberList(value)) sum.bytes += value.length * numberBytes;
     else for (let at = 0; at < value.length && sum.bytes <= most; at += 1) addValueBytes(value[at], depth + 1, sum);
@@ -106,7 +106,7 @@ function addChildBytes(value: object, depth: number, sum: BoundedEstimate): void
 /** With a `for...in` loop, V8 allocates no array of names, and reads each field without a lookup. */
 function addFieldBytes(fields: Fields, depth: number, sum: BoundedEstimate): void {
   for (const name in fields) {
-    if (sum.bytes > sum.most) return;
+    if (sum.bytes > sum.bytesMax) return;
     sum.bytes += 24 + 2 * name.length;
     addValueBytes(fields[name], depth, sum);
   }
@@ -114,41 +114,43 @@ function addFieldBytes(fields: Fields, depth: number, sum: BoundedEstimate): voi
 
 function addItemBytes(items: Iterable<unknown>, depth: number, sum: BoundedEstimate): void {
   for (const item of items) {
-    if (sum.bytes > sum.most) return;
+    if (sum.bytes > sum.bytesMax) return;
     addValueBytes(item, depth, sum);
   }
 }
 
-function estimateBytes(value: unknown, depth: number, countsBytes: boolean): number {
+function estimateBytes(value: unknown, depth: number, includesByteArrays: boolean): number {
   if (typeof value === 'string') return 24 + 2 * value.length;
   if (typeof value !== 'object' || value === null || depth > depthMax) return 16;
-  if (ArrayBuffer.isView(value)) return 200 + (countsBytes ? value.byteLength : 0);
+  if (ArrayBuffer.isView(value)) return 200 + (includesByteArrays ? value.byteLength : 0);
   if (Array.isArray(value)) {
-    return 64 + (isNumberList(value) ? value.length * numberBytes : walkItems(value, depth + 1, countsBytes));
+    return 64 + (isNumberList(value) ? value.length * numberBytes : walkItems(value, depth + 1, includesByteArrays));
   }
-  if (Symbol.iterator in value && isMap(value)) return 200 + walkEntries(value, depth + 1, countsBytes);
-  if (Symbol.iterator in value && isSet(value)) return 200 + walkItems(value, depth + 1, countsBytes);
-  return 64 + walkFields(value as Fields, depth + 1, countsBytes);
+  if (Symbol.iterator in value && isMap(value)) return 200 + walkEntries(value, depth + 1, includesByteArrays);
+  if (Symbol.iterator in value && isSet(value)) return 200 + walkItems(value, depth + 1, includesByteArrays);
+  return 64 + walkFields(value as Fields, depth + 1, includesByteArrays);
 }
 
-function walkFields(fields: Fields, depth: number, countsBytes: boolean): number {
+function walkFields(fields: Fields, depth: number, includesByteArrays: boolean): number {
   let bytes = 0;
   for (const name in fields) {
     // V8 optimizes this check away in a `for...in` loop, unlike `Object.hasOwn`.
     if (!Object.prototype.hasOwnProperty.call(fields, name)) continue;
-    bytes += 32 + 2 * name.length + estimateBytes(fields[name], depth, countsBytes);
+    bytes += 32 + 2 * name.length + estimateBytes(fields[name], depth, includesByteArrays);
   }
   return bytes;
 }
 
-function walkEntries(map: ReadonlyMap<unknown, unknown>, depth: number, countsBytes: boolean): number {
+function walkEntries(map: ReadonlyMap<unknown, unknown>, depth: number, includesByteArrays: boolean): number {
   return (
-    map.size * entryBytes + walkItems(map.keys(), depth, countsBytes) + walkItems(map.values(), depth, countsBytes)
+    map.size * entryBytes +
+    walkItems(map.keys(), depth, includesByteArrays) +
+    walkItems(map.values(), depth, includesByteArrays)
   );
 }
 
-function walkItems(items: Iterable<unknown>, depth: number, countsBytes: boolean): number {
+function walkItems(items: Iterable<unknown>, depth: number, includesByteArrays: boolean): number {
   let bytes = 0;
-  for (const item of items) bytes += 8 + estimateBytes(item, depth, countsBytes);
+  for (const item of items) bytes += 8 + estimateBytes(item, depth, includesByteArrays);
   return bytes;
 }

@@ -46,22 +46,22 @@ export function exceedsStructureBytes(text: string, bytesMax: number): boolean {
 
 /** Like `exceedsStructureBytes`, but yields after each chunk. */
 export function* exceedsStructureBytesInSlices(text: string, bytesMax: number): Sliced<boolean> {
-  const scan = { at: 0, isInText: false, left: bytesMax };
-  while (scan.at < text.length && scan.left >= 0) {
+  const scan = { at: 0, isInString: false, remainingBytes: bytesMax };
+  while (scan.at < text.length && scan.remainingBytes >= 0) {
     scanChunk(text, scan, Math.min(text.length, scan.at + chunkLength));
     yield;
   }
-  return scan.left < 0;
+  return scan.remainingBytes < 0;
 }
 
 const chunkLength = 262_144;
 
 /**
- * Advances `scan` to `end`, and subtracts estimated heap bytes from the budget `scan.left`: 64 per object or array, 16
+ * Advances `scan` to `end`, and subtracts estimated heap bytes from the budget `scan.remainingBytes`: 64 per object or array, 16
  * per further item, and 48 per field.
  */
-function scanChunk(text: string, scan: { at: number; isInText: boolean; left: number }, end: number): void {
-  let { at, isInText, left } = scan;
+function scanChunk(text: string, scan: { at: number; isInString: boolean; remainingBytes: number }, end: number): void {
+  let { at, isInString: isInText, remainingBytes: left } = scan;
   for (; at < end; at += 1) {
     const code = text.charCodeAt(at);
     if (code === quote) isInText = !isInText;
@@ -70,7 +70,7 @@ function scanChunk(text: string, scan: { at: number; isInText: boolean; left: nu
     else if (code === comma) left -= 16;
     else if (code === colon) left -= 48;
   }
-  Object.assign(scan, { at, isInText, left });
+  Object.assign(scan, { at, isInString: isInText, remainingBytes: left });
 }
 
 /** The error message for JSON that is too dense. */

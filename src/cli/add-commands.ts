@@ -15,9 +15,9 @@ import { ClusterError, errorText, withoutCode } from '../base/errors.js';
 import { toJson } from '../base/plain-json.js';
 import { type Command, type CommandGroup, defineCommand, type CommandRuntime } from '../host/commands/command.js';
 import { flag, json } from '../host/operations/inputs.js';
-import type { Entry, Operation, PlainCommand } from '../host/operations/operation.js';
+import type { FeatureEntry, Operation, PlainCommand } from '../host/operations/operation.js';
 import { loadOperations } from '../node/all-operations.js';
-import { type CommandContext, createWork } from './command-work.js';
+import { type CommandContext, createCommandRuntime } from './command-work.js';
 import { commandSections, sortIntoSections } from './help-sections.js';
 import { ownCommands } from './own-commands.js';
 
@@ -35,7 +35,7 @@ export const commonFlags = {
 
 /** Loads all declared commands and their groups. */
 export async function loadCommands(): Promise<readonly (Command | CommandGroup)[]> {
-  const entries: readonly Entry[] = [...(await loadOperations()), ...ownCommands];
+  const entries: readonly FeatureEntry[] = [...(await loadOperations()), ...ownCommands];
   return entries.flatMap((entry) =>
     // An operation without a `cli` declaration has no command.
     entry.kind === 'operation' ? ((entry.cli && toCommand(entry, entry.cli)) ?? []) : entry,
@@ -63,11 +63,11 @@ export function addCommands(
 }
 
 /**
- * Creates the command for an operation. The command calls the service method that `operation.wire` describes, and
+ * Creates the command for an operation. The command calls the service method that `operation.methodDescriptor` describes, and
  * prints the response.
  */
 function toCommand(operation: Operation, cli: PlainCommand): Command {
-  const wire = must(operation.wire, `a method for ${cli.usage}`);
+  const methodDescriptor = must(operation.wire, `a method for ${cli.usage}`);
   const flagFields = Object.entries(operation.input).filter(([, { traits }]) => traits.flag !== undefined);
   return defineCommand({
     usage: cli.usage,
@@ -76,13 +76,15 @@ function toCommand(operation: Operation, cli: PlainCommand): Command {
     run: async (runtime, input) => {
       // The command line acts as no particular account, and is not limited to certain devices.
       const caller = { name: undefined, deviceScope: undefined };
-      const request = await (cli.send === undefined ? operation.send(input, caller) : cli.send(input, runtime));
+      const request = await (cli.send === undefined
+        ? operation.toMethodInput(input, caller)
+        : cli.send(input, runtime));
       // `cli.show` formats the whole response itself. Otherwise each row is printed; `follow` reads a streaming method.
-      if (cli.show !== undefined) return cli.show(runtime, await runtime.call(wire, request), input);
+      if (cli.show !== undefined) return cli.show(runtime, await runtime.call(methodDescriptor, request), input);
       let isEmpty = true;
-      for await (const row of wire.method.kind === 'stream'
-        ? runtime.follow(wire, request)
-        : [await runtime.call(wire, request)].flat()) {
+      for await (const row of methodDescriptor.method.kind === 'stream'
+        ? runtime.follow(methodDescriptor, request)
+        : [await runtime.call(methodDescriptor, request)].flat()) {
         runtime.print(row, cli.lines?.(row) ?? toJson(row));
         isEmpty = false;
       }
@@ -113,17 +115,17 @@ function addCommand(parser: Parser, command: Command, context: CommandContext): 
       ...readFlags(command.inputs, flags),
     };
     const common = readFlags(commonFlags, command.usesNode ? flags : { json: flags['json'] });
-    await command.run(createWork(context, common, flagsInOrder), input);
+    await command.run(createCommandRuntime(context, common, flagsInOrder), input);
   });
 }
 
 /** Text that the help appends to a duration flag, by how the flag interprets a bare number, which has no unit. */
-const bareUnits = { ms: '; a bare number counts milliseconds', s: '; a bare number counts seconds', refused: '' };
+const bareNumberHelp = { ms: '; a bare number counts milliseconds', s: '; a bare number counts seconds', refused: '' };
 
 function toOption(field: Field): Option {
   const { flag: spelling = '', about = '', defaultValue, required = false } = field.traits;
   const form = formOf(field);
-  const unit = form.kind === 'duration' ? bareUnits[form.bare ?? 'ms'] : '';
+  const unit = form.kind === 'duration' ? bareNumberHelp[form.bare ?? 'ms'] : '';
   const option = new Option(spelling, about + unit).makeOptionMandatory(required);
   // The flag takes one word each time, so the next word is never read as another value.
   if (form.kind === 'list') {

@@ -118,9 +118,9 @@ function findMissingFiles({ node, http, mqtt, registryConfig }: NodeConfig): rea
     'httpOidc.tls': [http?.oidc?.ca, ...pemsOf(http?.oidc?.tls)],
     'mqttBroker.tls': pemsOf(mqtt?.tls),
     'mqttPasswords or a login': brokerAndListeners
-      .flatMap((place) => readField(place, 'logins'))
+      .flatMap((brokerOrListener) => readField(brokerOrListener, 'logins'))
       .map((login) => readField(login, 'file')),
-    'mqttAcl or aclFile': brokerAndListeners.map((place) => readField(place, 'aclFile')),
+    'mqttAcl or aclFile': brokerAndListeners.map((brokerOrListener) => readField(brokerOrListener, 'aclFile')),
     registryConfig: [registryConfig],
   };
   return Object.entries(pathsByField).flatMap(([field, paths]) => (paths.some(isMissing) ? [field] : []));

@@ -44,7 +44,7 @@ export interface CommonFlags {
  * link but is not a member. Or, with a *login* from `scalebus login` or a token, it sends HTTP requests to the
  * *console*, the node's web server.
  */
-export function createWork(
+export function createCommandRuntime(
   { terminal, connect }: CommandContext,
   commonFlags: CommonFlags,
   flagsInOrder: CommandRuntime['typed'],
@@ -78,8 +78,8 @@ export function createWork(
     },
     hint: (text) => (json ? undefined : terminal.note(text)),
     toValue: (text) => textToValue(text, (warning) => terminal.note(warning)),
-    variable: (name) => readVariable(terminal.env, name),
-    findUser: () => runtime.variable('USER') ?? runtime.variable('USERNAME') ?? readProcessUser(),
+    readEnv: (name) => readVariable(terminal.env, name),
+    findUser: () => runtime.readEnv('USER') ?? runtime.readEnv('USERNAME') ?? readProcessUser(),
     connect: async (run, options) => {
       // Work that must continue after Ctrl-C gets a signal that never aborts.
       const signal = options?.outlastsInterrupt === true ? new AbortController().signal : terminal.signal;
@@ -87,7 +87,7 @@ export function createWork(
       const keyName = commonFlags.key === undefined ? 'SCALEBUS_KEY' : '--key';
       const guest = await (login === undefined
         ? connect({
-            ...targetOf(commonFlags, runtime.variable('SCALEBUS_LABEL')),
+            ...targetOf(commonFlags, runtime.readEnv('SCALEBUS_LABEL')),
             ...findGuestSecurity(terminal.env),
             ...keyOf(key, keyName),
           })
@@ -152,7 +152,7 @@ function withGuest(runtime: NodeCommandRuntime, guest: GuestNode): object {
       const { service, name } = wire;
       const defaultTarget = await locate(service);
       // Some inputs are understood only by certain nodes. For all other inputs, `capable` is undefined.
-      const capable = await wire.findAble?.(input, () => guest.instances(service.name));
+      const capable = await wire.findSupportingNodes?.(input, () => guest.instances(service.name));
       const node = capable?.find((one) => one === defaultTarget.node) ?? capable?.[0];
       const target = node === undefined ? defaultTarget : { node };
       return guest.invoke(service.name, name, input, { timeoutMs: runtime.timeoutMs, ...target, ...options });

@@ -12,7 +12,7 @@ export interface ConfigReading {
   /** The variables that secrets may refer to. If undefined, the file is only validated. */
   readonly variables: Variables | undefined;
   /** Keys that a flag or a variable overrides. They are not read, so their secrets need not be set. */
-  readonly replaced: ReadonlySet<string>;
+  readonly overriddenKeys: ReadonlySet<string>;
   readonly warn: (message: string) => void;
 }
 
@@ -22,7 +22,7 @@ export interface ConfigReading {
  */
 export function readConfigFile(
   file: string,
-  { variables, replaced, warn }: ConfigReading,
+  { variables, overriddenKeys: replaced, warn }: ConfigReading,
 ): Readonly<Record<string, unknown>> {
   const document = openFile(file);
   if (document === undefined || String(document.tree.contents) === '{}') {
@@ -42,22 +42,22 @@ export function readConfigFile(
   }
   // The document comes in two forms: as YAML interprets it, and with each scalar as the user wrote it, such as `0123`
   // where the value is 123.
-  const { value, typed } = document.values((name) => files.get(name));
+  const { value, asWritten: sourceTexts } = document.values((name) => files.get(name));
   const readOptions = {
     from: 'file',
     withoutDefaults: true,
     // A string in the wrong place may be a secret, so errors must not quote it.
-    hidesTexts: true,
+    hidesMisplacedScalars: true,
     // Reject a number such as `20.000`, whose dot may be meant to group the digits of twenty thousand.
-    refusesGrouping: true,
-    typed,
+    rejectsThousandsSeparator: true,
+    asWritten: sourceTexts,
     variables,
     toPath,
     readFile,
   } as const;
   if (!isRecord(value)) {
     throw createConfigError(file, [
-      { ...document.placeOf([]), message: 'expected keys and values such as "name: gateway"' },
+      { ...document.positionOf([]), message: 'expected keys and values such as "name: gateway"' },
     ]);
   }
   const entries = Object.entries(value).filter(
@@ -93,7 +93,7 @@ function openFile(file: string): YamlDocument | undefined {
   const [first, second] = documents.filter(({ isEmpty }) => !isEmpty);
   if (second === undefined) return first;
   throw createConfigError(file, [
-    { ...second.placeOf([]), message: 'a config file has one document; give resources to scalebus apply' },
+    { ...second.positionOf([]), message: 'a config file has one document; give resources to scalebus apply' },
   ]);
 }
 

@@ -75,7 +75,7 @@ async function* runChecks(config: NodeConfig, terminal: Terminal): AsyncGenerato
     if (address !== undefined) yield await checkPort(deps, 'TCP', address, runningNodeName);
   }
   yield* await checkAdvertisedAddress(deps, config.node);
-  yield* checkCluster(deps, { seeds, key, unstarted: unusedOwnAddresses }, terminal);
+  yield* checkCluster(deps, { seeds, key, unusedOwnAddresses: unusedOwnAddresses }, terminal);
 }
 
 /**
@@ -105,8 +105,8 @@ async function* checkCluster(
   {
     seeds,
     key,
-    unstarted,
-  }: { readonly seeds: readonly string[]; readonly key: unknown; readonly unstarted: ReadonlySet<string> },
+    unusedOwnAddresses: unstarted,
+  }: { readonly seeds: readonly string[]; readonly key: unknown; readonly unusedOwnAddresses: ReadonlySet<string> },
   terminal: Terminal,
 ): AsyncGenerator<Finding> {
   const login =
@@ -138,18 +138,18 @@ async function fetchConsoleFindings(login: Login, terminal: Terminal): Promise<r
 }
 
 /**
- * Checks the TCP ports on which the node would accept links from other nodes. `running` is undefined unless the node is
+ * Checks the TCP ports on which the node would accept links from other nodes. `runningNodeName` is undefined unless the node is
  * already running. Returns the addresses of the ports on which nothing listens yet.
  */
 async function* checkLinkPorts(
   deps: NetworkDeps,
   links: readonly Address[],
-  running: string | undefined,
+  runningNodeName: string | undefined,
 ): AsyncGenerator<Finding, ReadonlySet<string>> {
   const free: Address[] = [];
   for (const address of links) {
-    const finding = await checkPort(deps, 'TCP', address, running);
-    if (finding.result === 'ok' && running === undefined) free.push(address);
+    const finding = await checkPort(deps, 'TCP', address, runningNodeName);
+    if (finding.result === 'ok' && runningNodeName === undefined) free.push(address);
     yield finding;
   }
   return new Set(free.flatMap((address) => findOwnAddresses(address)));

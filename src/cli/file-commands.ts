@@ -12,8 +12,8 @@ export const fileCommands = [
   defineLocalCommand({
     usage: 'schema [type]',
     summary: `print the JSON Schema of a file for editors: ${fileTypes.join(', ')}; without a type, all of them`,
-    // `noAddress` documents why the command has no endpoint in the HTTP API.
-    noAddress: 'It needs no node.',
+    // `whyNoEndpoint` documents why the command has no endpoint in the HTTP API.
+    whyNoEndpoint: 'It needs no node.',
     run: async ({ terminal }, { type }) => {
       if (type !== undefined && !fileTypes.some((known) => known === type)) {
         throw new ClusterError('invalid-options', `there is no schema ${type}; give one of ${fileTypes.join(', ')}`);
@@ -36,7 +36,7 @@ export const fileCommands = [
       }),
       json,
     }),
-    noAddress: 'It needs no node.',
+    whyNoEndpoint: 'It needs no node.',
     run: async ({ print }, { files, as, load }) => {
       const { checkFile } = await import('./check-files.js');
       const extensions = await loadExtensions(load);

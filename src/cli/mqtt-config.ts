@@ -13,9 +13,9 @@ export interface MqttSources {
    * Where the broker's addresses were given, for messages: the flag `--mqtt`, its variable, or a key of the config
    * file.
    */
-  readonly from: string;
+  readonly mqttOrigin: string;
   /** The key `mqttBroker` of the config file, without defaults. */
-  readonly written: MqttBrokerOptions | undefined;
+  readonly fileOptions: MqttBrokerOptions | undefined;
   readonly insecure: boolean;
   readonly warn: (message: string) => void;
 }
@@ -28,7 +28,7 @@ export function resolveMqttConfig(
   { mqtt, mqttPasswords: passwords, mqttAcl: aclFile, devices }: Resolved<typeof commandFields>,
   sources: MqttSources,
 ): MqttBrokerOptions | undefined {
-  const { from, written, insecure } = sources;
+  const { mqttOrigin: from, fileOptions: written, insecure } = sources;
   if (mqtt === undefined && written === undefined) {
     if (devices !== undefined) {
       throw new ClusterError('invalid-options', '--devices needs a broker: give --mqtt HOST:PORT');
@@ -58,7 +58,10 @@ export function resolveMqttConfig(
  * other settings are dropped: the logins and permissions of a listener would take precedence over `--mqtt-passwords`
  * and `--mqtt-acl`.
  */
-function replaceListeners(urls: readonly string[], { from, written, warn }: MqttSources): (string | MqttListener)[] {
+function replaceListeners(
+  urls: readonly string[],
+  { mqttOrigin: from, fileOptions: written, warn }: MqttSources,
+): (string | MqttListener)[] {
   const listeners = [written?.listen ?? []]
     .flat()
     .map((one): MqttListener => (typeof one === 'string' ? { url: one } : one));
@@ -108,8 +111,8 @@ function validateBrokerOptions(options: MqttBrokerOptions, where: string): void 
   }
 }
 
-function toUrls(value: string, from: string): readonly string[] {
+function toUrls(value: string, mqttOrigin: string): readonly string[] {
   const urls = value.split(',').map((url) => url.trim());
   if (urls.every((url) => findListenerAddress(url) !== undefined)) return urls;
-  throw new ClusterError('invalid-options', `${from} is ${JSON.stringify(value)}; expected ${listenerForms}`);
+  throw new ClusterError('invalid-options', `${mqttOrigin} is ${JSON.stringify(value)}; expected ${listenerForms}`);
 }

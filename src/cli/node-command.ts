@@ -51,7 +51,7 @@ export async function runNode(baseConfig: NodeConfig, baseTerminal: Terminal, js
   const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
   const resources = { ...options.resources, steps, functions, protocol };
-  const run = { config, terminal, extensions, say: printStatus };
+  const run = { config, terminal, extensions, printStatus: printStatus };
   if (!isSupervised()) return runUntilStopped(createNode({ ...options, resources }), run);
   const { runSupervised } = await import('../node/processes/supervised-process.js');
   return runSupervised({ ...options, resources }, (node, progress) => runUntilStopped(node, run, progress));
@@ -77,7 +77,7 @@ interface NodeRun {
   readonly config: NodeConfig;
   readonly terminal: Terminal;
   readonly extensions: NodeExtensions;
-  readonly say: PrintStatus;
+  readonly printStatus: PrintStatus;
 }
 
 /**
@@ -85,7 +85,7 @@ interface NodeRun {
  * one.
  */
 async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeProgress): Promise<void> {
-  const { config, terminal, extensions, say } = run;
+  const { config, terminal, extensions, printStatus: say } = run;
   auditOf(node).listen((entry) => say('audit', { entry }));
   // Load the files first, so that an error in them is reported before any other node sees this one.
   if (config.products !== undefined) await loadProducts(node, config.products);
@@ -95,7 +95,7 @@ async function runUntilStopped(node: ClusterNode, run: NodeRun, progress?: NodeP
     say('node', { name: node.name, address: node.address });
     const stoppedByItself = watchMembers(node, say);
     progress?.onJoined();
-    await startModules(node, config, { extensions, say });
+    await startFeatures(node, config, { extensions, say });
     progress?.onReady();
     // Wait for an interrupt (`asked`), or for the node to stop by itself (`replaced`). A node stops by itself when an
     // operator drains it, which is no error, when it loses its registry session, or when another node takes its name.
@@ -134,10 +134,10 @@ async function startNode(node: ClusterNode, signal: AbortSignal): Promise<boolea
   return !signal.aborted;
 }
 
-async function startModules(
+async function startFeatures(
   node: ClusterNode,
   { rules: files, http, mqtt, node: options }: NodeConfig,
-  { extensions, say }: { readonly extensions: NodeExtensions; readonly say: PrintStatus },
+  { extensions, say: printStatus }: { readonly extensions: NodeExtensions; readonly say: PrintStatus },
 ): Promise<void> {
   // Make the node report that it is not ready until the broker listens. If a step below fails, the callback is never
   // called, which is harmless because the command then ends.
@@ -150,9 +150,9 @@ async function startModules(
   if (http !== undefined) {
     const httpConsole = createConsole(node, http);
     await httpConsole.start();
-    say('http', { url: httpConsole.url });
+    printStatus('http', { url: httpConsole.url });
   }
-  if (rules !== undefined) say('rules', { names: (await rules).names });
+  if (rules !== undefined) printStatus('rules', { names: (await rules).names });
   if (mqtt === undefined) return;
   const { protocol } = extensions;
   const { devices = true } = mqtt;
@@ -162,7 +162,7 @@ async function startModules(
   const broker = createMqttBroker(node, { ...mqtt, devices: gateway });
   await broker.start();
   markBrokerReady?.();
-  for (const url of broker.urls) say('mqtt', { address: url.replace('mqtt://', '') });
+  for (const url of broker.urls) printStatus('mqtt', { address: url.replace('mqtt://', '') });
 }
 
 /** Combines the device protocols of `--devices` with the one that a loaded module exports. */

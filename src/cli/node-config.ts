@@ -56,52 +56,54 @@ export function checkNodeConfig(config: string): NodeConfig {
     node.insecure !== true;
   // Called only to validate the options. A dummy cluster key keeps a missing one from being an error.
   resolveNodeOptions({ key: dummyVariableValue, ...node }, createOptionSources());
-  const missing = isUnprotected ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`] : [];
+  const missingValueWarnings = isUnprotected
+    ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`]
+    : [];
   if (node.edge !== undefined && node.data === undefined) {
-    missing.push(`config file ${config} has no data, so the edge needs --data or SCALEBUS_DATA`);
+    missingValueWarnings.push(`config file ${config} has no data, so the edge needs --data or SCALEBUS_DATA`);
   }
-  return { ...resolved, warnings: [...warnings, ...missing] };
+  return { ...resolved, warnings: [...warnings, ...missingValueWarnings] };
 }
 
 /**
  * Environment variables have two uses here. Those in `env` override settings, as `SCALEBUS_LISTEN` does. Those in
- * `variables` supply the secrets that the config file refers to by name. `variables` is `undefined` for `scalebus
+ * `secretVariables` supply the secrets that the config file refers to by name. `secretVariables` is `undefined` for `scalebus
  * check`, which validates the file without the environment of the node.
  */
-function resolveConfig(flags: Flags, env: Variables, variables: Variables | undefined): NodeConfig {
+function resolveConfig(flags: Flags, env: Variables, secretVariables: Variables | undefined): NodeConfig {
   const flagOnlyOptions = read(flagFields, merge({}, readSettings(flagFields.shape, flags, env)));
   const overrides = readSettings(configFields.shape, flags, env);
   const warnings: string[] = [];
   const { config } = flagOnlyOptions;
   const reading = {
-    variables,
-    replaced: new Set(overrides.map(({ key }) => key)),
+    variables: secretVariables,
+    overriddenKeys: new Set(overrides.map(({ key }) => key)),
     warn: (line: string) => warnings.push(line),
   };
   const fileValues = config === undefined ? {} : readConfigFile(config, reading);
   if (fileValues['listen'] !== undefined && (fileValues['host'] ?? fileValues['port']) !== undefined) {
     throw new ClusterError('invalid-options', `config file ${config}: give listen, or host and port, not both`);
   }
-  const merged = merge(fileValues, [...readShortKeys(fileValues, config), ...overrides]);
+  const merged = merge(fileValues, [...readFlatAliases(fileValues, config), ...overrides]);
   // An edge (see `findEdge`) needs a key, which often comes from the environment of the node. `scalebus check` cannot
   // see that environment, so it fills in a dummy.
-  const isKeyMissing = variables === undefined && readField(merged['edge'], 'key') === undefined;
-  const values = isKeyMissing ? withValue(merged, ['edge', 'key'], dummyVariableValue) : merged;
-  const command = read(commandFields, { ...values, mqttBroker: undefined }, { allowsUnknown: true });
-  const node = toNodeOptions(values, command, flagOnlyOptions);
+  const needsDummyEdgeKey = secretVariables === undefined && readField(merged['edge'], 'key') === undefined;
+  const values = needsDummyEdgeKey ? withValue(merged, ['edge', 'key'], dummyVariableValue) : merged;
+  const commandOptions = read(commandFields, { ...values, mqttBroker: undefined }, { allowsUnknown: true });
+  const node = toNodeOptions(values, commandOptions, flagOnlyOptions);
   const mqttSource = overrides.find(({ key }) => key === 'mqtt')?.from ?? `config file ${config}: mqtt`;
   // The broker's options are read separately and without defaults, because `resolveMqttConfig` must know which of them
   // the user has set.
   const broker = read(commandFields.shape.mqttBroker, values['mqttBroker'] ?? {}, { withoutDefaults: true });
-  const mqtt = resolveMqttConfig(command, {
-    from: mqttSource,
-    written: 'mqttBroker' in values ? broker : undefined,
+  const mqtt = resolveMqttConfig(commandOptions, {
+    mqttOrigin: mqttSource,
+    fileOptions: 'mqttBroker' in values ? broker : undefined,
     insecure: node.insecure === true,
     warn: reading.warn,
   });
-  const { processes, registryConfig, devices, products, rules, load } = command;
-  const http = toConsoleOptions(command);
-  if (http === undefined && command.httpOidc !== undefined) {
+  const { processes, registryConfig, devices, products, rules, load } = commandOptions;
+  const http = toConsoleOptions(commandOptions);
+  if (http === undefined && commandOptions.httpOidc !== undefined) {
     warnings.push(`config file ${config}: httpOidc has no effect without http`);
   }
   return {
@@ -125,7 +127,7 @@ export function findGuestSecurity(env: Variables): Pick<GuestOptions, 'acceptedK
 }
 
 /** A value that overrides the config file at `path`. */
-interface Replacement {
+interface Override {
   readonly path: readonly string[];
   readonly value: unknown;
   /** The top-level key of the setting in a config file. */
@@ -134,7 +136,7 @@ interface Replacement {
   readonly from: string;
 }
 
-function readSettings(shape: Shape, flags: Flags, env: Variables): readonly Replacement[] {
+function readSettings(shape: Shape, flags: Flags, env: Variables): readonly Override[] {
   return findSettings(shape).flatMap((setting) => {
     const override = readSetting(setting, { flags, env, toPemPath: resolve });
     const { path } = setting;
@@ -143,7 +145,7 @@ function readSettings(shape: Shape, flags: Flags, env: Variables): readonly Repl
 }
 
 /** Reads the flat aliases of nested keys, such as `tlsCert` for `tls: { cert }`. */
-function readShortKeys(fileValues: Values, file: string | undefined): readonly Replacement[] {
+function readFlatAliases(fileValues: Values, file: string | undefined): readonly Override[] {
   return findSettings(configFields.shape).flatMap((setting) => {
     const [{ path }, key = ''] = [setting, findShortKey(setting)];
     if (fileValues[key] === undefined) return [];
@@ -157,8 +159,8 @@ function readShortKeys(fileValues: Values, file: string | undefined): readonly R
   });
 }
 
-function merge(values: Values, replacements: readonly Replacement[]): Values {
-  return replacements.reduce((merged, { path, value }) => withValue(merged, path, value), values);
+function merge(values: Values, overrides: readonly Override[]): Values {
+  return overrides.reduce((merged, { path, value }) => withValue(merged, path, value), values);
 }
 
 function withValue(values: unknown, [name = '', ...remainingPath]: readonly string[], value: unknown): Values {
@@ -177,7 +179,7 @@ function toNodeOptions(
     edge: findEdge(values['edge'], flagOnlyOptions.isEdge === true),
     registry: findRegistry(values['registry'], flagOnlyOptions),
   };
-  const node = read(nodeFields, nodeValues, { of: 'scalebus node', allowsUnknown: true, withoutDefaults: true });
+  const node = read(nodeFields, nodeValues, { ownerName: 'scalebus node', allowsUnknown: true, withoutDefaults: true });
   const { host, port } = findAddress(listen ?? '') ?? node;
   return {
     // A node that other machines can reach defaults to the timings of a local network.
@@ -220,12 +222,19 @@ function findRegistry(fileRegistry: unknown, { voters, acceptDamage }: Resolved<
   return { ...(isRecord(fileRegistry) ? fileRegistry : {}), ...withoutUndefined({ voters }), ...recovery };
 }
 
-function toConsoleOptions(command: Resolved<typeof commandFields>): ConsoleOptions | undefined {
-  const { http, httpUsers, httpAccounts: accounts, httpOrigins: origins, httpCert: cert, httpKey: key } = command;
+function toConsoleOptions(commandOptions: Resolved<typeof commandFields>): ConsoleOptions | undefined {
+  const {
+    http,
+    httpUsers,
+    httpAccounts: accounts,
+    httpOrigins: origins,
+    httpCert: cert,
+    httpKey: key,
+  } = commandOptions;
   if ((cert === undefined) !== (key === undefined)) {
     throw new ClusterError('invalid-options', 'HTTPS needs both --http-cert and --http-key');
   }
-  if (http === undefined && command.httpConsole === undefined) return undefined;
+  if (http === undefined && commandOptions.httpConsole === undefined) return undefined;
   const tls = cert === undefined || key === undefined ? undefined : { cert, key };
   const users = Object.keys(httpUsers).length === 0 ? undefined : httpUsers;
   const flatOptions = withoutUndefined({
@@ -233,10 +242,10 @@ function toConsoleOptions(command: Resolved<typeof commandFields>): ConsoleOptio
     users,
     accounts,
     origins,
-    corsOrigins: command.httpCorsOrigins,
-    trustedProxies: command.httpTrustedProxies,
-    oidc: command.httpOidc,
+    corsOrigins: commandOptions.httpCorsOrigins,
+    trustedProxies: commandOptions.httpTrustedProxies,
+    oidc: commandOptions.httpOidc,
     tls,
   });
-  return { ...command.httpConsole, ...flatOptions };
+  return { ...commandOptions.httpConsole, ...flatOptions };
 }

@@ -4,7 +4,7 @@ import { createTryCommand } from '../features/rules/commands/try-command.js';
 import { defineCommand, defineLocalCommand } from '../host/commands/command.js';
 import { CommandFailure, exitCodes } from '../host/commands/exit-code.js';
 import { anyText, flag, json, toggle } from '../host/operations/inputs.js';
-import type { Entry } from '../host/operations/operation.js';
+import type { FeatureEntry } from '../host/operations/operation.js';
 import { createRegistryCommands, type WithRegistry } from '../state/registry/commands/registry-commands.js';
 import { readRegistryConfig } from '../state/registry/registry-config.js';
 import { fileCommands } from './file-commands.js';
@@ -17,7 +17,7 @@ import { projectCommands } from './project/project-commands.js';
 import { showTop } from './top-command.js';
 
 /** Connects to a registry while `use` runs. */
-const withRegistry: WithRegistry = async ({ terminal: { env }, variable }, target, use) => {
+const withRegistry: WithRegistry = async ({ terminal: { env }, readEnv: variable }, target, use) => {
   const { connectRegistry, connectStore } = await import('../node/connect-registry.js');
   const { key = variable('SCALEBUS_KEY'), timeoutMs = 10_000, sessionMs = 10_000 } = target;
   const connection =
@@ -35,7 +35,7 @@ const withRegistry: WithRegistry = async ({ terminal: { env }, variable }, targe
  * The commands that no feature declares: those of the terminal itself, and those that need the config, modules or links
  * of a node.
  */
-export const ownCommands: readonly Entry[] = [
+export const ownCommands: readonly FeatureEntry[] = [
   ...projectCommands,
   defineCommand({
     usage: 'top',

@@ -11,7 +11,7 @@ import {
   formOf,
   holdsSecret,
   type ReadContext,
-  unitNameOf,
+  findShortName,
 } from './field.js';
 import { durationToText, sizeToText } from './units.js';
 
@@ -21,13 +21,13 @@ export function pathToText(path: FieldPath): string {
 }
 
 /** Records an error for the value being read. `advice` tells the user how to fix it. */
-export function report(
-  { path, options, faults }: ReadContext,
+export function recordError(
+  { path, options, errors: faults }: ReadContext,
   advice: string,
   about: FieldError['about'] = 'value',
 ): undefined {
   // The options of a function are named after it, as in "the options of createNode" or "option port".
-  const { of } = options;
+  const { ownerName: of } = options;
   const name = pathToText([...(options.path ?? []), ...path]);
   const subject = of === undefined ? name : name === '' ? `the options of ${of}` : `option ${name}`;
   faults.push({ path, about, message: subject === '' ? advice : `${subject}: ${advice}` });
@@ -35,18 +35,19 @@ export function report(
 }
 
 /** Records an error that says what the field expects and what was given. */
-export function reportExpected(field: Field, reading: ReadContext, about: FieldError['about']): undefined {
-  return report(reading, `give ${expectedOf(field)}, not ${describeValue(field, reading)}`, about);
+export function recordExpectedError(field: Field, context: ReadContext, about: FieldError['about']): undefined {
+  return recordError(context, `give ${expectedOf(field)}, not ${describeValue(field, context)}`, about);
 }
 
-function describeValue(field: Field, { value, typed, options }: ReadContext): string {
+function describeValue(field: Field, { value, asWritten: typed, options }: ReadContext): string {
   if (value === null && options.from === 'file') return 'nothing';
   if (typeof value === 'object' || value === undefined || value === '') return describeGiven(value);
   // A field that is not declared as a secret may still have got one: inside a URL, or as the content of a file that was
   // included with `!file`. In the second case, the user has written a file name, which differs from the value.
   const mayBeSecret = typeof value === 'string' && (mayHoldSecret(value) || (typed ?? value) !== value);
   // A scalar in place of a boolean or a collection may be a secret on the wrong line, so callers can have it hidden.
-  const isHidden = options.hidesTexts === true && ['boolean', 'list', 'map', 'group'].includes(formOf(field).kind);
+  const isHidden =
+    options.hidesMisplacedScalars === true && ['boolean', 'list', 'map', 'group'].includes(formOf(field).kind);
   return mayBeSecret || isHidden || holdsSecret(field) ? `a value of type ${typeof value}` : describeGiven(value);
 }
 
@@ -65,7 +66,7 @@ export function expectedOf(field: Field): string {
   if (form.kind === 'group') {
     // Deprecated fields are not suggested. Durations and sizes are listed under their name without the unit.
     const current = Object.entries(form.shape).filter(([, { traits }]) => traits.isOld !== true);
-    return `an object of ${current.map(([name, member]) => unitNameOf(form.shape, name, member) ?? name).join(', ')}`;
+    return `an object of ${current.map(([name, member]) => findShortName(form.shape, name, member) ?? name).join(', ')}`;
   }
   if (form.kind === 'union') return `an object whose ${form.tag} is one of ${Object.keys(form.groups).join(', ')}`;
   if (form.kind === 'either') {
@@ -91,9 +92,9 @@ function expectedInRange(form: Extract<Field['form'], { readonly min: number }>)
   const { kind, min } = form;
   const max = 'max' in form && form.max < Number.MAX_SAFE_INTEGER ? form.max : undefined;
   // Without a maximum, an obvious minimum is not mentioned, such as one character for a string.
-  const range = (lowest: number, show: (limit: number) => string = String, unit = ''): string => {
+  const range = (impliedMin: number, show: (limit: number) => string = String, unit = ''): string => {
     if (max !== undefined) return ` from ${show(min)} to ${show(max)}${unit}`;
-    return min > lowest ? ` of at least ${show(min)}${unit}` : '';
+    return min > impliedMin ? ` of at least ${show(min)}${unit}` : '';
   };
   if (kind === 'count') return `an integer${range(Number.MIN_SAFE_INTEGER)}`;
   if (kind === 'number') return `a number${range(-Number.MAX_VALUE)}`;

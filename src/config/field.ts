@@ -108,7 +108,7 @@ export type LeafForm =
   | { readonly kind: 'choice'; readonly words: readonly (string | number | boolean)[] }
   | { readonly kind: 'secret'; readonly min: number; readonly isLate: boolean }
   | { readonly kind: 'data' }
-  | { readonly kind: 'code'; readonly holds: (value: unknown) => boolean };
+  | { readonly kind: 'code'; readonly isValid: (value: unknown) => boolean };
 
 /**
  * The kind of a field, with its constraints and nested fields.
@@ -139,7 +139,7 @@ export type PresenceOf<T> = T extends { readonly required: true }
 export type PresenceIn<F extends Field> = NonNullable<F['types']>['presence'];
 
 /**
- * Removes the unit from a name: `drain` for `drainMs`, and `packetMax` for `packetBytesMax`. `unitNameOf` does the same
+ * Removes the unit from a name: `drain` for `drainMs`, and `packetMax` for `packetBytesMax`. `findShortName` does the same
  * at run time.
  */
 type WithoutUnit<Name, In> = [Duration] extends [In]
@@ -153,16 +153,16 @@ type Without<Name, Unit extends string> = Name extends `${infer Stem}${Unit}`
     ? `${Stem}Max`
     : never;
 /** The short name of a field, or `never` if it has none or another field has that name. */
-type UnitName<S extends Shape, Name extends keyof S> = Exclude<WithoutUnit<Name, Given<S[Name]>>, keyof S>;
+type ShortName<S extends Shape, Name extends keyof S> = Exclude<WithoutUnit<Name, Given<S[Name]>>, keyof S>;
 
 /**
  * The input type under a field's declared name. A name that contains its unit takes only a number, because a string
  * such as `5s` goes under the short name.
  */
-type GivenAt<S extends Shape, Name extends keyof S> = [UnitName<S, Name>] extends [never] ? Given<S[Name]> : number;
+type GivenAt<S extends Shape, Name extends keyof S> = [ShortName<S, Name>] extends [never] ? Given<S[Name]> : number;
 /** True if the declared name must be present. A required field with a short name may be given under either name. */
 type IsMandatoryName<S extends Shape, Name extends keyof S> =
-  PresenceIn<S[Name]> extends 'required' ? ([UnitName<S, Name>] extends [never] ? true : false) : false;
+  PresenceIn<S[Name]> extends 'required' ? ([ShortName<S, Name>] extends [never] ? true : false) : false;
 
 /**
  * Renames a key of a mapped type to `To` without losing its doc comment, so that `drain` gets the hover text of
@@ -178,7 +178,7 @@ export type GivenShape<S extends Shape> = Flat<
   { readonly [Name in keyof S as IsMandatoryName<S, Name> extends true ? Name : never]: Given<S[Name]> } & {
     readonly [Name in keyof S as IsMandatoryName<S, Name> extends true ? never : Name]?: GivenAt<S, Name> | undefined;
   } & {
-    readonly [Name in keyof S as Renamed<Name, Name, UnitName<S, Name>>]?: Exclude<Given<S[Name]>, number> | undefined;
+    readonly [Name in keyof S as Renamed<Name, Name, ShortName<S, Name>>]?: Exclude<Given<S[Name]>, number> | undefined;
   }
 >;
 
@@ -204,11 +204,11 @@ export interface ReadOptions {
    */
   readonly from?: 'code' | 'text' | 'file';
   /** The owner of the options, such as `createNode`. Errors then say `option port: …`. */
-  readonly of?: string;
+  readonly ownerName?: string;
   /** Prefix of each path in errors, such as `['registry']`. */
   readonly path?: FieldPath;
   /** The same value, with each scalar as its source text: `'0123'` for 123, and the file name for `!file`. */
-  readonly typed?: unknown;
+  readonly asWritten?: unknown;
   /**
    * Does not fill in defaults, for definitions that are stored and compared. The result may then be missing fields that
    * its type declares.
@@ -226,9 +226,9 @@ export interface ReadOptions {
    * Hides in errors a string that is given in place of a boolean, a list or a group. It may be a secret on the wrong
    * line.
    */
-  readonly hidesTexts?: boolean;
+  readonly hidesMisplacedScalars?: boolean;
   /** Refuses a number such as `20.000`, which is twenty thousand in many countries. Stored documents may have one, so this check is off by default. */
-  readonly refusesGrouping?: boolean;
+  readonly rejectsThousandsSeparator?: boolean;
   /**
    * Resolves a relative path.
    * @defaultValue it stays as it is
@@ -264,11 +264,11 @@ export interface FieldError {
 export interface ReadContext {
   readonly value: unknown;
   /** The same value with each scalar as its source text, such as `'0123'` where YAML has read 123. */
-  readonly typed: unknown;
+  readonly asWritten: unknown;
   readonly path: FieldPath;
   readonly options: ReadOptions;
   /** Collects the errors of the whole input, so that they are reported together. */
-  readonly faults: FieldError[];
+  readonly errors: FieldError[];
   /** The value was given under the name without `Ms`, so it must have a unit. */
   readonly needsUnit?: boolean;
 }
@@ -282,7 +282,7 @@ export function formOf({ form }: Field): Exclude<Form, { readonly kind: 'convert
  * Returns the short name of a duration or size, such as `drain` for `drainMs`. Under that name, the value is written
  * with a unit, as in `drain: 5s`. Returns `undefined` for other kinds, or if the shape already has that name.
  */
-export function unitNameOf(shape: Shape, name: string, field: Field): string | undefined {
+export function findShortName(shape: Shape, name: string, field: Field): string | undefined {
   const { kind } = formOf(field);
   if (kind !== 'duration' && kind !== 'size') return undefined;
   const short = name.replace(kind === 'duration' ? /Ms(?=(?:Max)?$)/ : /Bytes(?=(?:Max)?$)/, '');
@@ -300,8 +300,8 @@ export function holdsSecret(field: Field): boolean {
 }
 
 /** Whether a field can be set in a file, as opposed to only in code. */
-export function isData(field: Field): boolean {
+export function isAllowedInFile(field: Field): boolean {
   const form = formOf(field);
-  if (form.kind === 'list' || form.kind === 'map') return isData(form.item);
-  return form.kind === 'either' ? form.choices.some(isData) : form.kind !== 'code';
+  if (form.kind === 'list' || form.kind === 'map') return isAllowedInFile(form.item);
+  return form.kind === 'either' ? form.choices.some(isAllowedInFile) : form.kind !== 'code';
 }

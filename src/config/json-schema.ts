@@ -4,7 +4,7 @@
  * camelCase or snake_case, an alias, or the short name without the unit (`drain: 5s` for `drainMs: 5000`).
  */
 import { toJsonSchema } from '@valibot/to-json-schema';
-import { type Field, type Form, formOf, isData, type LeafForm, type Shape, unitNameOf } from './field.js';
+import { type Field, type Form, formOf, isAllowedInFile, type LeafForm, type Shape, findShortName } from './field.js';
 import { schemaOf } from './leaf-schema.js';
 import { bothCases } from './similar-names.js';
 import { durationToText, sizeToText } from './units.js';
@@ -78,7 +78,9 @@ function formToSchema(form: ReturnType<typeof formOf>, context: ResolvedContext)
   }
   if (form.kind === 'either') {
     return {
-      anyOf: form.choices.filter(isData).map((choice, index) => fieldToSchema(choice, childContext(`anyOf/${index}`))),
+      anyOf: form.choices
+        .filter(isAllowedInFile)
+        .map((choice, index) => fieldToSchema(choice, childContext(`anyOf/${index}`))),
     };
   }
   if (form.kind === 'union') {
@@ -110,11 +112,11 @@ function groupToSchema(shape: Shape, context: ResolvedContext, extraProperties: 
   // Alternative spellings go into `patternProperties`, which editors accept but do not suggest.
   const patternProperties: Record<string, unknown> = {};
   const requiredSpellings: (readonly string[])[] = [];
-  for (const [name, field] of Object.entries(shape).filter(([, part]) => isData(part))) {
-    const mainName = context.isFile ? (unitNameOf(shape, name, field) ?? name) : name;
+  for (const [name, field] of Object.entries(shape).filter(([, part]) => isAllowedInFile(part))) {
+    const mainName = context.isFile ? (findShortName(shape, name, field) ?? name) : name;
     const spellings = context.isFile ? [mainName, name, ...(field.traits.aliases ?? [])].flatMap(bothCases) : [name];
     const pointer = `${context.pointer}/properties/${mainName}`;
-    const fieldUnderMainName = mainName === name ? field : underUnitName(field);
+    const fieldUnderMainName = mainName === name ? field : underShortName(field);
     properties[mainName] = fieldToSchema(fieldUnderMainName, { ...context, pointer });
     for (const other of spellings.filter((spelling) => spelling !== mainName)) {
       // The name with the unit (`drainMs`) accepts a plain number, so it cannot refer to the schema of the short name.
@@ -140,7 +142,7 @@ function groupToSchema(shape: Shape, context: ResolvedContext, extraProperties: 
  * Returns the field as it applies under its short name. A bare number is rejected there, because only the name with
  * `Ms` gives it a unit.
  */
-function underUnitName(field: Field): Field {
+function underShortName(field: Field): Field {
   const form = formOf(field);
   return form.kind === 'duration' && form.bare === undefined ? { ...field, form: { ...form, bare: 'refused' } } : field;
 }
@@ -160,7 +162,7 @@ const secretReferenceSchemas = ['env', 'file'].map((source) => ({
 }));
 
 /** False for a huge numeric bound, which only means "no limit" and is omitted from the schema. */
-function isWorthKeeping(value: unknown): boolean {
+function isMeaningfulConstraint(value: unknown): boolean {
   return typeof value !== 'number' || Math.abs(value) < Number.MAX_SAFE_INTEGER;
 }
 
@@ -168,11 +170,11 @@ function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
   if (form.kind === 'choice') return { enum: form.words };
   const generatedEntries = Object.entries(toJsonSchema(schemaOf(form), { errorMode: 'ignore' }));
   const schema = Object.fromEntries(
-    generatedEntries.filter(([name, value]) => name !== '$schema' && isWorthKeeping(value)),
+    generatedEntries.filter(([name, value]) => name !== '$schema' && isMeaningfulConstraint(value)),
   );
   if (form.kind === 'duration' && form.bare === 'refused' && isFile) {
     const withUnit = { type: 'string', pattern: `${numberPattern} ?[A-Za-z]+$` };
-    return form.min > 0 ? withUnit : { anyOf: [withUnit, { enum: listBareTimes(form.min) }] };
+    return form.min > 0 ? withUnit : { anyOf: [withUnit, { enum: listUnitlessDurations(form.min) }] };
   }
   if (form.kind === 'duration') {
     const bare = form.bare === 's' ? { type: 'number', minimum: 0 } : schema;
@@ -192,6 +194,6 @@ function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
 }
 
 /** Returns the durations that need no unit: 0, and -1 (no limit) if the field allows it. */
-function listBareTimes(min: number): readonly (number | string)[] {
+function listUnitlessDurations(min: number): readonly (number | string)[] {
   return min < 0 ? [0, '0', -1] : [0, '0'];
 }

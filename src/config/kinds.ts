@@ -200,7 +200,7 @@ export function data<const T extends Traits = Traits<never>>(
  * errors. Files reject it, and schemas omit it. Use `having` to add traits.
  */
 export function code<Value>(expected: string, holds: (value: unknown) => boolean): Field<Value, Value, 'optional'> {
-  return { form: { kind: 'code', holds }, traits: { expected } };
+  return { form: { kind: 'code', isValid: holds }, traits: { expected } };
 }
 
 /** A function, which can only be set in code. */

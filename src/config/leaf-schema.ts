@@ -58,7 +58,7 @@ function createSchema(form: LeafForm): GenericSchema {
     case 'choice':
       return union(form.words.map((word) => literal(word)));
     case 'code':
-      return custom(form.holds);
+      return custom(form.isValid);
     case 'data':
       break;
   }

@@ -10,7 +10,7 @@ import { is } from 'valibot';
 import { errorText, withoutCode } from '../base/errors.js';
 import type { Field, LeafForm, ReadContext, ReadOptions } from './field.js';
 import { schemaOf } from './leaf-schema.js';
-import { expectedOf, isRecord, pathToText, report, reportExpected } from './field-errors.js';
+import { expectedOf, isRecord, pathToText, recordError, recordExpectedError } from './field-errors.js';
 import {
   checkVariablePrefix,
   findPlaceholderWarning,
@@ -24,7 +24,7 @@ import { findDurationMs, findSizeBytes } from './units.js';
 export function readLeaf(field: Field, form: LeafForm, context: ReadContext): unknown {
   const { options } = context;
   if (mayHaveThousandsSeparator(form, context)) {
-    return report(
+    return recordError(
       context,
       `${findSourceText(context)} may mean thousands; write it without the dot, or with fewer decimals`,
     );
@@ -37,8 +37,8 @@ export function readLeaf(field: Field, form: LeafForm, context: ReadContext): un
     if (!isSecret) warnOfPlaceholder(value, context);
     return form.kind === 'path' ? resolvePath(String(value), options) : value;
   }
-  if (!isSecret) return reportExpected(field, context, 'type');
-  return report(context, `give ${expectedOf(field)}, not ${String(value).length} characters`);
+  if (!isSecret) return recordExpectedError(field, context, 'type');
+  return recordError(context, `give ${expectedOf(field)}, not ${String(value).length} characters`);
 }
 
 const numberKinds: ReadonlySet<string> = new Set(['count', 'number', 'duration', 'size']);
@@ -47,7 +47,7 @@ const numberKinds: ReadonlySet<string> = new Set(['count', 'number', 'duration',
 function mayHaveThousandsSeparator({ kind }: LeafForm, context: ReadContext): boolean {
   return (
     numberKinds.has(kind) &&
-    context.options.refusesGrouping === true &&
+    context.options.rejectsThousandsSeparator === true &&
     /^[1-9]\d{0,2}\.\d{3}$/.test(findSourceText(context) ?? '')
   );
 }
@@ -85,7 +85,7 @@ function fromText(form: LeafForm, context: ReadContext): unknown {
   if (form.kind === 'duration') return toMs(form, context, isCode);
   // A size string from a program must have a unit, so one that ends in a digit is left to fail validation.
   if (form.kind === 'size' && typeof value === 'string' && !(isCode && /\d$/.test(value))) return toBytes(value);
-  const text = isCode ? undefined : findText(form, context);
+  const text = isCode ? undefined : findTextToParse(form, context);
   if (text === undefined || form.kind === 'data' || form.kind === 'code') return value;
   if (form.kind === 'boolean') return booleanWords.get(text.trim().toLowerCase());
   if (form.kind === 'choice') {
@@ -114,11 +114,11 @@ function toBytes(text: string): number | undefined {
 function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: ReadContext, isCode: boolean): unknown {
   // A plain number has the unit that the field declares. If it declares none, the name decides: `drainMs: 5` means
   // milliseconds, while `drain: 5` is refused, because nothing states the unit.
-  const bare = form.bare ?? (needsUnit === true ? 'refused' : 'ms');
+  const defaultUnit = form.bare ?? (needsUnit === true ? 'refused' : 'ms');
   const amount = isCode ? value : (findNumber(value) ?? value);
   if (typeof amount === 'string') return findDurationMs(amount);
-  if (typeof amount !== 'number' || amount === 0 || amount === -1 || bare === 'ms') return amount;
-  return bare === 's' ? Math.round(amount * 1000) : undefined;
+  if (typeof amount !== 'number' || amount === 0 || amount === -1 || defaultUnit === 'ms') return amount;
+  return defaultUnit === 's' ? Math.round(amount * 1000) : undefined;
 }
 
 /**
@@ -126,7 +126,7 @@ function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: ReadC
  * with the file's content. The file name is used then, because an error about a missing file would otherwise quote that
  * content, which may hold passwords.
  */
-function findText(form: LeafForm, context: ReadContext): string | undefined {
+function findTextToParse(form: LeafForm, context: ReadContext): string | undefined {
   return (form.kind === 'path' && !form.takesPem ? findFileName(context) : undefined) ?? findSourceText(context);
 }
 
@@ -134,13 +134,13 @@ function findText(form: LeafForm, context: ReadContext): string | undefined {
  * Returns the file name, if the value was loaded with the YAML tag `!file`. That shows in a value (the content) which
  * differs from what the user wrote (the name).
  */
-export function findFileName({ value, typed }: ReadContext): string | undefined {
+export function findFileName({ value, asWritten: typed }: ReadContext): string | undefined {
   const isContent = typeof value === 'string' || ArrayBuffer.isView(value);
   return isContent && typeof typed === 'string' && typed !== value ? typed : undefined;
 }
 
 /** Returns a scalar as the user wrote it. */
-function findSourceText({ value, typed }: ReadContext): string | undefined {
+function findSourceText({ value, asWritten: typed }: ReadContext): string | undefined {
   if (typeof value === 'string') return value;
   if (typeof value !== 'number' && typeof value !== 'boolean') return undefined;
   return typeof typed === 'string' ? typed : String(value);
@@ -157,17 +157,17 @@ function readSecret(field: Field, form: LeafForm, context: ReadContext): string 
   const { options } = context;
   const isLate = form.kind === 'secret' && form.isLate;
   try {
-    const errorCountBefore = context.faults.length;
+    const errorCountBefore = context.errors.length;
     const parts = findSecretParts(context, isLate);
-    if (context.faults.length > errorCountBefore) return undefined;
-    if (parts === undefined) return reportExpected(field, context, 'type');
+    if (context.errors.length > errorCountBefore) return undefined;
+    if (parts === undefined) return recordExpectedError(field, context, 'type');
     for (const part of parts) {
       if (typeof part === 'string' || part.source === 'file') continue;
       checkVariablePrefix(part.name, options.variablePrefix ?? '');
     }
     return isLate ? parts : joinParts(field, parts, options);
   } catch (error) {
-    return report(context, withoutCode(errorText(error)));
+    return recordError(context, withoutCode(errorText(error)));
   }
 }
 
@@ -197,14 +197,19 @@ function findSecretParts(context: ReadContext, isLate: boolean): LateSecret | un
 function findSecretReference(value: Readonly<Record<string, unknown>>, context: ReadContext): LateSecret | undefined {
   const key = Object.keys(value).find((candidate) => /^(?:env|file)$/i.test(candidate));
   if (key === undefined) return undefined;
-  const typed = isRecord(context.typed) ? context.typed[key] : undefined;
-  const name = context.options.from === 'file' ? findSourceText({ ...context, value: value[key], typed }) : value[key];
+  const typed = isRecord(context.asWritten) ? context.asWritten[key] : undefined;
+  const name =
+    context.options.from === 'file' ? findSourceText({ ...context, value: value[key], asWritten: typed }) : value[key];
   const extraKey = Object.keys(value).find((candidate) => candidate !== key);
   if (extraKey === undefined && typeof name === 'string' && name !== '') {
     return [{ source: /^env$/i.test(key) ? 'env' : 'file', name }];
   }
   const errorContext = { ...context, path: [...context.path, extraKey ?? key] };
-  report(errorContext, 'give a string, { env: NAME } or { file: PATH }', extraKey === undefined ? 'value' : 'name');
+  recordError(
+    errorContext,
+    'give a string, { env: NAME } or { file: PATH }',
+    extraKey === undefined ? 'value' : 'name',
+  );
   return [];
 }
 

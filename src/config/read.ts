@@ -14,13 +14,13 @@ import {
   type ReadOptions,
   type Form,
   holdsSecret,
-  isData,
+  isAllowedInFile,
   type Resolved,
   type Shape,
-  unitNameOf,
+  findShortName,
 } from './field.js';
 import { readLeaf } from './read-leaf.js';
-import { expectedOf, isRecord, pathToText, report, reportExpected } from './field-errors.js';
+import { expectedOf, isRecord, pathToText, recordError, recordExpectedError } from './field-errors.js';
 import { findSimilarName, findSpelling, simplify, toCamelCase } from './similar-names.js';
 
 /**
@@ -30,7 +30,7 @@ import { findSimilarName, findSpelling, simplify, toCamelCase } from './similar-
 export function read<F extends Field>(field: F, value: unknown, options?: ReadOptions): Resolved<F>;
 export function read(field: Field, value: unknown, options: ReadOptions = {}): unknown {
   const errors: FieldError[] = [];
-  const result = readValue(field, { value, typed: options.typed, path: [], options, faults: errors });
+  const result = readValue(field, { value, asWritten: options.asWritten, path: [], options, errors: errors });
   if (errors.length === 0) return result;
   const lines = errors.slice(0, linesMax).map(({ message }) => message);
   const atLeast = errors.length > errorsMax ? 'at least ' : '';
@@ -38,7 +38,7 @@ export function read(field: Field, value: unknown, options: ReadOptions = {}): u
   const details = errors.slice(0, errorsMax);
   // Omit `details` for the options of a program: Node would print them with the error, and there are no line numbers to
   // find.
-  throw new ClusterError('invalid-options', lines.join('\n'), options.of === undefined ? { details } : {});
+  throw new ClusterError('invalid-options', lines.join('\n'), options.ownerName === undefined ? { details } : {});
 }
 
 const linesMax = 10;
@@ -65,7 +65,7 @@ export function readDocument<F extends Field>(
 ): Resolved<F> {
   return read(field, fields, {
     from: 'file',
-    typed: texts,
+    asWritten: texts,
     keepsPlaceholders,
     warn,
     variablePrefix: 'RESOURCE_',
@@ -86,8 +86,8 @@ export function readValue(field: Field, context: ReadContext): unknown {
 
 function readForm(field: Field, context: ReadContext): unknown {
   const { form } = field;
-  if (context.options.from === 'file' && (form.kind === 'code' || form.kind === 'either') && !isData(field)) {
-    return report(context, 'this can only be set in code, not in a file', 'type');
+  if (context.options.from === 'file' && (form.kind === 'code' || form.kind === 'either') && !isAllowedInFile(field)) {
+    return recordError(context, 'this can only be set in code, not in a file', 'type');
   }
   if (form.kind === 'lazy') return readValue(form.get(), context);
   if (form.kind === 'group') return readGroup(field, form.shape, context);
@@ -100,36 +100,39 @@ function readForm(field: Field, context: ReadContext): unknown {
 
 function readMap(field: Field, { item, max = Infinity }: Form & { kind: 'map' }, context: ReadContext): unknown {
   const { value } = context;
-  if (!isRecord(value) || Symbol.iterator in value) return reportExpected(field, context, 'type');
+  if (!isRecord(value) || Symbol.iterator in value) return recordExpectedError(field, context, 'type');
   const names = Object.keys(value);
-  if (names.length > max) return report(context, `give at most ${max} names, not ${names.length}`);
+  if (names.length > max) return recordError(context, `give at most ${max} names, not ${names.length}`);
   const entries = readEach(names, context, (name): [string, unknown] => {
     const part = stepInto(context, name);
     // YAML reads an empty value or the word `null` as null. In a map of strings, such as tags, use the text as it was
     // written.
-    const isText = item.form.kind === 'text' && part.value === null && part.typed !== undefined;
-    return [name, readValue(item, isText ? { ...part, value: part.typed } : part)];
+    const isText = item.form.kind === 'text' && part.value === null && part.asWritten !== undefined;
+    return [name, readValue(item, isText ? { ...part, value: part.asWritten } : part)];
   });
   return Object.fromEntries(entries);
 }
 
 function readEach<Part, Result>(
   parts: readonly Part[],
-  { faults }: ReadContext,
+  { errors: faults }: ReadContext,
   readPart: (part: Part, index: number) => Result,
 ): Result[] {
   const results: Result[] = [];
-  const errorsEnd = faults.length + errorsMax;
+  const errorCountMax = faults.length + errorsMax;
   for (const part of parts) {
-    if (faults.length > errorsEnd) break;
+    if (faults.length > errorCountMax) break;
     results.push(readPart(part, results.length));
   }
   return results;
 }
 
 /** Returns the context for one field or item of the current value. */
-function stepInto({ value, typed, path, options, faults }: ReadContext, step: string | number): ReadContext {
-  return { value: partOf(value, step), typed: partOf(typed, step), path: [...path, step], options, faults };
+function stepInto(
+  { value, asWritten: typed, path, options, errors: faults }: ReadContext,
+  step: string | number,
+): ReadContext {
+  return { value: partOf(value, step), asWritten: partOf(typed, step), path: [...path, step], options, errors: faults };
 }
 
 function partOf(whole: unknown, step: string | number): unknown {
@@ -140,11 +143,11 @@ function partOf(whole: unknown, step: string | number): unknown {
 
 /** Reads an object with named fields. `tag` is the key that selected this group in a union, and is skipped. */
 function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: string): unknown {
-  const { options, faults } = context;
-  if (!isRecord(context.value)) return reportExpected(field, context, 'type');
+  const { options, errors: faults } = context;
+  if (!isRecord(context.value)) return recordExpectedError(field, context, 'type');
   const isCode = (options.from ?? 'code') === 'code';
   // For backward compatibility, a group may let programs pass `null` fields or unknown fields.
-  const forgives = isCode ? field.traits.forgives : undefined;
+  const ignoredFields = isCode ? field.traits.forgives : undefined;
   const value = isCode ? withInherited(context.value, shape) : context.value;
   const result: Record<string, unknown> = {};
   const keyByFieldName = new Map<string, string>();
@@ -154,16 +157,18 @@ function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: strin
     if (key === tag) continue;
     const spelling = findField(shape, key, options);
     if (spelling === undefined) {
-      if (options.allowsUnknown !== true && forgives !== 'unknown') faults.push(unknownFieldError(shape, key, context));
+      if (options.allowsUnknown !== true && ignoredFields !== 'unknown') {
+        faults.push(unknownFieldError(shape, key, context));
+      }
       continue;
     }
     const part = { ...stepInto({ ...context, value }, key), needsUnit: spelling.needsUnit };
-    const allowsEmpty = [forgives === 'null', isNullAbsent(spelling.field, options)].includes(true);
+    const allowsEmpty = [ignoredFields === 'null', isNullAbsent(spelling.field, options)].includes(true);
     if (part.value === undefined || (part.value === null && allowsEmpty)) continue;
     const earlierKey = keyByFieldName.get(spelling.name);
     keyByFieldName.set(spelling.name, key);
     if (earlierKey === undefined) result[spelling.name] = readValue(spelling.field, part);
-    else report(part, `${earlierKey} is the same field; give only one of them`, 'name');
+    else recordError(part, `${earlierKey} is the same field; give only one of them`, 'name');
   }
   return fillMissing(shape, result, context);
 }
@@ -203,9 +208,9 @@ function fillMissing(shape: Shape, values: Readonly<Record<string, unknown>>, gr
 
 function readMissing(field: Field, name: string, group: ReadContext): unknown {
   const { defaultValue, required } = field.traits;
-  if (required === true) return report(stepInto(group, name), `it is missing; give ${expectedOf(field)}`);
+  if (required === true) return recordError(stepInto(group, name), `it is missing; give ${expectedOf(field)}`);
   if (defaultValue === undefined || group.options.withoutDefaults === true) return undefined;
-  return readValue(field, { ...stepInto(group, name), value: defaultValue, typed: undefined, options: {} });
+  return readValue(field, { ...stepInto(group, name), value: defaultValue, asWritten: undefined, options: {} });
 }
 
 /**
@@ -239,10 +244,10 @@ function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
   const spellings = new Map<string, Spelling>();
   for (const [name, field] of Object.entries(shape)) {
     const add = (key: string, needsUnit: boolean): void => {
-      for (const form of [key, ` ${simplify(key)}`]) spellings.set(form, { name, field, needsUnit });
+      for (const lookupKey of [key, ` ${simplify(key)}`]) spellings.set(lookupKey, { name, field, needsUnit });
     };
-    const unitName = unitNameOf(shape, name, field);
-    if (unitName !== undefined) add(unitName, true);
+    const shortName = findShortName(shape, name, field);
+    if (shortName !== undefined) add(shortName, true);
     for (const key of [name, ...(field.traits.aliases ?? [])]) add(key, false);
   }
   return spellings;
@@ -250,10 +255,12 @@ function createSpellings(shape: Shape): ReadonlyMap<string, Spelling> {
 
 function unknownFieldError(shape: Shape, key: string, { value, path, options }: ReadContext): FieldError {
   const isFile = options.from === 'file';
-  const usable = Object.entries(shape).filter(([, field]) => field.traits.isOld !== true && (!isFile || isData(field)));
-  const unitNames = usable.map(([name, field]) => unitNameOf(shape, name, field) ?? name);
-  const names = isFile ? unitNames : usable.map(([name]) => name);
-  const similarName = findSimilarName(key, [...Object.keys(shape), ...unitNames]);
+  const usable = Object.entries(shape).filter(
+    ([, field]) => field.traits.isOld !== true && (!isFile || isAllowedInFile(field)),
+  );
+  const shortNames = usable.map(([name, field]) => findShortName(shape, name, field) ?? name);
+  const names = isFile ? shortNames : usable.map(([name]) => name);
+  const similarName = findSimilarName(key, [...Object.keys(shape), ...shortNames]);
   const advice = `${similarName === undefined ? '' : `did you mean ${similarName}? Or `}give ${names.join(', ') || 'no fields'}`;
   const owner = pathToText([...(options.path ?? []), ...path]);
   const fieldError = (message: string): FieldError => ({ path: [...path, key], about: 'name', message });
@@ -267,21 +274,23 @@ function unknownFieldError(shape: Shape, key: string, { value, path, options }: 
     );
   }
   const shown = key.slice(0, 80);
-  if (options.of !== undefined) return fieldError(`${owner || options.of} takes no option ${shown}; ${advice}`);
+  if (options.ownerName !== undefined) {
+    return fieldError(`${owner || options.ownerName} takes no option ${shown}; ${advice}`);
+  }
   return fieldError(`${owner === '' ? '' : `${owner}.`}${shown}: there is no such field; ${advice}`);
 }
 
 function readList(field: Field, { item, single, min, max }: Form & { kind: 'list' }, context: ReadContext): unknown {
-  const { value, path, options, faults } = context;
+  const { value, path, options, errors: faults } = context;
   const readItems = <Item>(items: readonly Item[], toContext: (entry: Item, index: number) => ReadContext): unknown =>
     items.length >= min && items.length <= max
       ? readEach(items, context, (entry, index) => readValue(item, toContext(entry, index)))
-      : report(context, `give ${expectedOf(field)}, not ${items.length} items`);
+      : recordError(context, `give ${expectedOf(field)}, not ${items.length} items`);
   if (Array.isArray(value)) return readItems(value, (_, index) => stepInto(context, index));
   // Some lists accept one value in place of an array, and some also split a string at its commas.
-  if (single === false) return reportExpected(field, context, 'type');
+  if (single === false) return recordExpectedError(field, context, 'type');
   if (single === true || typeof value !== 'string') return readItems([context], (itemContext) => itemContext);
-  return readItems(splitList(value), (text) => ({ value: text, typed: text, path, options, faults }));
+  return readItems(splitList(value), (text) => ({ value: text, asWritten: text, path, options, errors: faults }));
 }
 
 /** Splits a comma-separated string into its trimmed, non-empty items. */
@@ -294,7 +303,7 @@ export function splitList(text: string): readonly string[] {
 
 function readUnion(field: Field, { tag, groups }: Form & { kind: 'union' }, context: ReadContext): unknown {
   const { value } = context;
-  if (!isRecord(value)) return reportExpected(field, context, 'type');
+  if (!isRecord(value)) return recordExpectedError(field, context, 'type');
   const key = findSpelling(tag, Object.keys(value)) ?? tag;
   const tagContext = { ...stepInto(context, key), value: value[key] };
   const tagValue = readValue({ form: { kind: 'choice', words: Object.keys(groups) }, traits: {} }, tagContext);
@@ -312,24 +321,24 @@ function readEither(field: Field, choices: readonly Field[], context: ReadContex
   let closest: readonly FieldError[] | undefined;
   for (const choice of choices) {
     const errors: FieldError[] = [];
-    const value = readValue(choice, { ...context, faults: errors });
+    const value = readValue(choice, { ...context, errors: errors });
     if (errors.length === 0) return value;
     // A type error at this very path means that the value was not meant for this choice.
     if (!errors.some(({ about, path }) => about === 'type' && path.length === context.path.length)) closest ??= errors;
   }
-  if (closest === undefined) return reportExpected(field, context, 'type');
-  for (const fieldError of closest) context.faults.push(fieldError);
+  if (closest === undefined) return recordExpectedError(field, context, 'type');
+  for (const fieldError of closest) context.errors.push(fieldError);
   return undefined;
 }
 
 function readConverted({ traits }: Field, form: Form & { kind: 'converted' }, context: ReadContext): unknown {
-  const errorCountBefore = context.faults.length;
+  const errorCountBefore = context.errors.length;
   const value = readValue({ form: form.from.form, traits }, context);
-  if (context.faults.length > errorCountBefore) return undefined;
+  if (context.errors.length > errorCountBefore) return undefined;
   try {
     return form.convert(value, context);
   } catch (error) {
     if (error instanceof ClusterError && error.code !== 'invalid-options') throw error;
-    return report(context, withoutCode(errorText(error)));
+    return recordError(context, withoutCode(errorText(error)));
   }
 }

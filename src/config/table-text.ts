@@ -33,11 +33,11 @@ export function checkCells(cells: readonly string[]): void {
 export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => string {
   let decoder: Decoder | undefined;
   // The end of the previous chunk is remembered, to find wrongly decoded characters that span two chunks.
-  let [lines, isFirst, tail] = [1, true, ''];
+  let [lineNumber, isFirst, lastTwoCharacters] = [1, true, ''];
   /** Buffers the first non-ASCII bytes until there are enough for a whole character. */
   let pendingBytes: Uint8Array = new Uint8Array();
   const refuse = (textBeforeError: string): never => {
-    const line = lines + textBeforeError.split('\n').length - 1;
+    const line = lineNumber + textBeforeError.split('\n').length - 1;
     throw invalid(`line ${line} is not UTF-8: save the file in that encoding (in Excel: "CSV UTF-8")`);
   };
   const toText = (bytes: Uint8Array, isLast: boolean): string => {
@@ -57,14 +57,14 @@ export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => st
           .split('\uFFFD')[0] ?? '',
       );
     }
-    const at = decoder?.encoding === 'windows-1252' ? (tail + text).search(mojibake) : -1;
-    if (at >= 0) refuse((tail + text).slice(tail.length, at));
-    tail = (tail + text).slice(-2);
-    lines += text.split('\n').length - 1;
+    const at = decoder?.encoding === 'windows-1252' ? (lastTwoCharacters + text).search(mojibake) : -1;
+    if (at >= 0) refuse((lastTwoCharacters + text).slice(lastTwoCharacters.length, at));
+    lastTwoCharacters = (lastTwoCharacters + text).slice(-2);
+    lineNumber += text.split('\n').length - 1;
     return text;
   };
   return (chunk, isLast) => {
-    if (isFirst) decoder = readStart(chunk);
+    if (isFirst) decoder = findDecoderFromStart(chunk);
     isFirst = false;
     const bytes = pendingBytes.length === 0 ? chunk : Uint8Array.from([...pendingBytes, ...chunk]);
     const at = decoder === undefined ? bytes.findIndex((byte) => byte > 0x7f) : -1;
@@ -75,7 +75,7 @@ export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => st
 }
 
 /** Returns a decoder if the first bytes of the file identify the encoding. Throws for unsupported formats. */
-function readStart(start: Uint8Array): Decoder | undefined {
+function findDecoderFromStart(start: Uint8Array): Decoder | undefined {
   // D0 CF begins the binary container of `.xls` files.
   if (start[0] === 0xd0 && start[1] === 0xcf) throw invalid('this is an old workbook: save it as .xlsx or as CSV');
   const encoding = findEncoding(start);

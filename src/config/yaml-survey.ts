@@ -27,7 +27,7 @@ export interface YamlSurvey {
    * Offset of the first value that was lost because YAML read it as an alias, an anchor or a tag, as in `*secret`,
    * `&secret` or `!secret`.
    */
-  readonly lostAt: number | undefined;
+  readonly lostValueOffset: number | undefined;
 }
 
 type AnchorTarget = Scalar | YAMLMap | YAMLSeq;
@@ -86,7 +86,7 @@ export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
     tree.errors.push(new YAMLParseError([offset, offset + 1], 'DUPLICATE_KEY', 'Map keys must be unique'));
   }
   if (duplicateKeyOffsets.length > 0) tree.errors.sort(byOffset);
-  return { values, files, lostAt: lostValueOffsets[0] };
+  return { values, files, lostValueOffset: lostValueOffsets[0] };
 }
 
 /**

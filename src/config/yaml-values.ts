@@ -19,7 +19,7 @@ import { countSteps, type Sliced } from '../base/time/slices.js';
  * Returned by `treeToValue` for a tree that has an error, or a key that is an object. The caller must then use the
  * library, which converts the tree or reports the error.
  */
-export const notPlain: unique symbol = Symbol('not plain');
+export const unsupportedTree: unique symbol = Symbol('not plain');
 
 const nodesPerSlice = 5000;
 /**
@@ -32,18 +32,18 @@ const [mergeTag, setTag, orderedTag] = ['merge', 'set', 'omap'].map((name) => `t
 /**
  * Converts a parsed YAML document to JavaScript values, like `toJS` of the `yaml` library, but yields regularly, so
  * that a large document does not block the event loop. `read` returns the value of each scalar that is not a key.
- * Returns `notPlain` for a tree that it cannot convert.
+ * Returns `unsupportedTree` for a tree that it cannot convert.
  */
 export function* treeToValue(tree: Document, read: (node: Scalar) => unknown): Sliced<unknown> {
   try {
     return yield* new Conversion(tree, read).convert(tree.contents);
   } catch (error) {
-    if (error instanceof NotPlain) return notPlain;
+    if (error instanceof UnsupportedTreeError) return unsupportedTree;
     throw error;
   }
 }
 
-class NotPlain extends Error {}
+class UnsupportedTreeError extends Error {}
 
 interface Anchor {
   readonly value: unknown;
@@ -75,7 +75,7 @@ class Conversion {
     if (isPair(node)) return yield* this.#addPairs({}, [node]);
     if (isPlainMap(node)) return yield* this.#addPairs(this.#recordAnchor(node, {}), node.items);
     if (isMap(node) && node.tag === setTag) return yield* this.#toSet(node);
-    if (!isSeq(node)) throw new NotPlain();
+    if (!isSeq(node)) throw new UnsupportedTreeError();
     if (node.constructor !== YAMLSeq) return yield* this.#toOrderedMap(node);
     const list = this.#recordAnchor<unknown[]>(node, []);
     for (const item of node.items) list.push(yield* this.convert(item));
@@ -94,11 +94,11 @@ class Conversion {
   /** Counts a use of an anchor, and returns its node. */
   *#resolveAlias(alias: Alias): Sliced<Node> {
     const target = alias.resolve(this.#tree);
-    if (target === undefined) throw new NotPlain();
+    if (target === undefined) throw new UnsupportedTreeError();
     // A map that so far was only the source of a merge (`<<`) has not been converted by itself yet.
     if (!this.#anchors.has(target)) yield* this.convert(target);
     const anchor = this.#anchors.get(target);
-    if (anchor === undefined) throw new NotPlain();
+    if (anchor === undefined) throw new UnsupportedTreeError();
     anchor.uses += 1;
     if (anchor.weight === 0) anchor.weight = yield* this.#weigh(target);
     if (anchor.uses * anchor.weight <= aliasCountMax) return target;
@@ -129,7 +129,7 @@ class Conversion {
         continue;
       }
       const name = isScalar(key) ? this.#recordAnchor(key, key.value) : yield* this.convert(key);
-      if (typeof name === 'object' && name !== null) throw new NotPlain();
+      if (typeof name === 'object' && name !== null) throw new UnsupportedTreeError();
       setField(fields, name === null && !(fields instanceof Map) ? '' : name, yield* this.convert(value));
     }
     return fields;
@@ -147,7 +147,7 @@ class Conversion {
   /** Copies the fields of a map, except those that `fields` already has. */
   *#merge(fields: Fields, sourceNode: unknown): Sliced<void> {
     const source = isAlias(sourceNode) ? yield* this.#resolveAlias(sourceNode) : sourceNode;
-    if (!isPlainMap(source)) throw new NotPlain();
+    if (!isPlainMap(source)) throw new UnsupportedTreeError();
     for (const [name, value] of yield* this.#addPairs(new Map<unknown, unknown>(), source.items)) {
       if (this.#isSliceOver()) yield;
       if (!(fields instanceof Map ? fields.has(name) : Object.hasOwn(fields, String(name)))) {
@@ -159,17 +159,17 @@ class Conversion {
   *#toSet(node: YAMLMap): Sliced<Set<unknown>> {
     const set = this.#recordAnchor(node, new Set());
     for (const { key } of node.items) {
-      if (this.#isMerge(key)) throw new NotPlain();
+      if (this.#isMerge(key)) throw new UnsupportedTreeError();
       set.add(isScalar(key) ? this.#recordAnchor(key, key.value) : yield* this.convert(key));
     }
     return set;
   }
 
   *#toOrderedMap(node: YAMLSeq): Sliced<Map<unknown, unknown>> {
-    if (node.tag !== orderedTag) throw new NotPlain();
+    if (node.tag !== orderedTag) throw new UnsupportedTreeError();
     const map = this.#recordAnchor(node, new Map<unknown, unknown>());
     for (const item of node.items) {
-      if (!isPair(item) || !isScalar(item.key) || map.has(item.key.value)) throw new NotPlain();
+      if (!isPair(item) || !isScalar(item.key) || map.has(item.key.value)) throw new UnsupportedTreeError();
       map.set(this.#recordAnchor(item.key, item.key.value), yield* this.convert(item.value));
     }
     return map;

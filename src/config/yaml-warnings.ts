@@ -14,7 +14,7 @@ export function findYamlWarnings({ file, text }: { readonly file: string; readon
         const keyWarning = key === 'key' && isPair(pair) ? findKeyWarning(String(value), pair) : undefined;
         const warning = keyWarning ?? findScalarWarning(String(value), type);
         if (warning === undefined) return undefined;
-        const { line, column } = document.placeAt(range?.[0] ?? 0);
+        const { line, column } = document.positionAt(range?.[0] ?? 0);
         return lines.push(`${file}:${line}:${column}: ${warning}`) < warningsMax ? undefined : visit.BREAK;
       },
     });

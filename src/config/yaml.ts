@@ -29,16 +29,16 @@ import { checkAliases, parseWithin, type RefuseExcess, type YamlLimits } from '.
 import { ChunkedComposer } from './yaml-chunked-composer.js';
 import { surveyYaml, type YamlSurvey } from './yaml-survey.js';
 import { findCommonYamlMistake, nanomqBlock, repairYaml } from './yaml-text.js';
-import { notPlain, treeToValue } from './yaml-values.js';
+import { unsupportedTree, treeToValue } from './yaml-values.js';
 
 /** A position in a file. Lines and columns begin at 1. */
-export interface Place {
+export interface FilePosition {
   readonly line: number;
   readonly column: number;
 }
 
 /** An error with its position. */
-export interface LocatedError extends Place {
+export interface LocatedError extends FilePosition {
   readonly message: string;
 }
 
@@ -57,11 +57,11 @@ export interface YamlOptions {
 }
 
 /**
- * A document in two forms. For `id: 0123`, `value` has the number that YAML reads, and `typed` has the string `'0123'`.
+ * A document in two forms. For `id: 0123`, `value` has the number that YAML reads, and `asWritten` has the string `'0123'`.
  */
 export interface YamlValues {
   readonly value: unknown;
-  readonly typed: unknown;
+  readonly asWritten: unknown;
 }
 
 const fileTag: ScalarTag = { tag: '!file', resolve: (name) => name };
@@ -210,7 +210,7 @@ export class YamlDocument {
   findError({ allowsTags = false } = {}): LocatedError | undefined {
     const { errors, warnings } = this.tree;
     const tag = warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED' && !allowsTags);
-    const problem = toOffsetError(errors[0]) ?? toLostValue(this.#survey) ?? toOffsetError(tag);
+    const problem = toOffsetError(errors[0]) ?? findLostValueError(this.#survey) ?? toOffsetError(tag);
     // YAML reads a HOCON file without comments, such as a config of the NanoMQ broker, as one long string, and reports
     // no error.
     const isHocon = !this.isEmpty && isScalar(this.tree.contents) && nanomqBlock.test(this.text);
@@ -221,7 +221,7 @@ export class YamlDocument {
     if (problem === undefined) return undefined;
     const isPlaceholder = this.text.startsWith('${', problem.offset - 1);
     const message = isPlaceholder ? 'inside { } or [ ], a string with ${NAME} needs quotes' : problem.message;
-    return { ...this.placeAt(problem.offset), message };
+    return { ...this.positionAt(problem.offset), message };
   }
 
   /** Returns the node that an alias refers to. */
@@ -230,8 +230,8 @@ export class YamlDocument {
   }
 
   /** The files that the document names with `!file`. */
-  namedFiles(): readonly (Place & { readonly name: string })[] {
-    return this.#survey.files.map(({ source = '', range }) => ({ name: source, ...this.placeAt(range?.[0] ?? 0) }));
+  namedFiles(): readonly (FilePosition & { readonly name: string })[] {
+    return this.#survey.files.map(({ source = '', range }) => ({ name: source, ...this.positionAt(range?.[0] ?? 0) }));
   }
 
   /**
@@ -244,18 +244,18 @@ export class YamlDocument {
 
   /** Like the method above, but yields regularly. */
   *valuesInSlices(findFile?: (name: string) => unknown): Sliced<YamlValues> {
-    const { values } = this.#survey;
-    const files = values.filter(({ tag }) => tag === '!file');
+    const { values: scalars } = this.#survey;
+    const files = scalars.filter(({ tag }) => tag === '!file');
     const contents = new Map(files.map((node) => [node, findFile?.(node.source ?? '') ?? node.value]));
     const read = (node: Scalar): unknown => (contents.has(node) ? contents.get(node) : node.value);
-    // The incremental conversion returns `notPlain` for a tree that it cannot handle. The library then converts it in
+    // The incremental conversion returns `unsupportedTree` for a tree that it cannot handle. The library then converts it in
     // one step.
     const converted = yield* treeToValue(this.tree, read);
-    const value = converted === notPlain ? this.#toValue(files, read) : converted;
+    const value = converted === unsupportedTree ? this.#toValue(files, read) : converted;
     yield;
-    if (converted === notPlain) return { value, typed: this.#toValue(values, readTyped) };
-    const typed = yield* treeToValue(this.tree, readTyped);
-    return { value, typed: typed === notPlain ? this.#toValue(values, readTyped) : typed };
+    if (converted === unsupportedTree) return { value, asWritten: this.#toValue(scalars, readSourceText) };
+    const typed = yield* treeToValue(this.tree, readSourceText);
+    return { value, asWritten: typed === unsupportedTree ? this.#toValue(scalars, readSourceText) : typed };
   }
 
   /** Converts the tree with the library, while the values of `scalars` are temporarily replaced. */
@@ -270,7 +270,7 @@ export class YamlDocument {
   }
 
   /** The position of an offset in the file. */
-  placeAt(offset: number): Place {
+  positionAt(offset: number): FilePosition {
     const { line, col } = this.lines.linePos(offset);
     return { line: Math.max(1, line), column: Math.max(1, col) };
   }
@@ -279,7 +279,7 @@ export class YamlDocument {
    * Returns the position of a value, or of its field name. For a missing value, it returns that of the nearest
    * enclosing field.
    */
-  placeOf(path: FieldPath, part: 'name' | 'value' = 'value'): Place {
+  positionOf(path: FieldPath, part: 'name' | 'value' = 'value'): FilePosition {
     let node: unknown = this.tree.contents;
     let offset = this.tree.contents?.range[0] ?? 0;
     for (const [index, step] of path.entries()) {
@@ -289,7 +289,7 @@ export class YamlDocument {
       if (!isNode(positionNode)) break;
       offset = positionNode.range?.[0] ?? offset;
     }
-    return this.placeAt(offset);
+    return this.positionAt(offset);
   }
 
   /**
@@ -302,14 +302,14 @@ export class YamlDocument {
     const errors = details.flatMap((problem: unknown) => {
       const path = readField(problem, 'path');
       if (!Array.isArray(path)) return [];
-      const place = this.placeOf([...base, ...path], readField(problem, 'about') === 'name' ? 'name' : part);
+      const place = this.positionOf([...base, ...path], readField(problem, 'about') === 'name' ? 'name' : part);
       return [{ ...place, message: String(readField(problem, 'message')) }];
     });
     return errors.length === details.length ? errors : undefined;
   }
 }
 
-function readTyped({ source }: Scalar): unknown {
+function readSourceText({ source }: Scalar): unknown {
   return source;
 }
 
@@ -339,6 +339,6 @@ function toOffsetError(error: YAMLError | undefined): OffsetError | undefined {
  * Reports a string such as `&secret` that YAML took for an alias, an anchor or a tag. The field would otherwise
  * silently be empty, and a node could start without its cluster key.
  */
-function toLostValue({ lostAt: offset }: YamlSurvey): OffsetError | undefined {
+function findLostValueError({ lostValueOffset: offset }: YamlSurvey): OffsetError | undefined {
   return offset === undefined ? undefined : { offset, message: `YAML finds no value here; ${quotesHint}` };
 }

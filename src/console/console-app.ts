@@ -46,8 +46,8 @@ import { findRoute, type FoundRoute, type Route } from './route.js';
 import { KeyLimit } from '../base/time/rate-limit.js';
 import { SliceQueue } from '../base/time/slices.js';
 import { TurnBudget } from '../base/time/turn-budget.js';
-import { checkQuery, prepareJson, readBody, readJson, readQuery, refuseMisplaced } from './read-input.js';
-import type { OwnRequest } from './own-request.js';
+import { checkQuery, prepareJson, readBody, readJson, readQuery, rejectMisplacedOptions } from './read-input.js';
+import type { ConsoleOperationRequest } from './own-request.js';
 import type { ClusterSample } from './cluster-sample.js';
 import type { FleetRecord } from './fleet/fleet-record.js';
 import type { SchemaRounds } from './clients/schema-rounds.js';
@@ -85,14 +85,14 @@ export interface ConsoleParts extends GuardParts {
  * `countAsTraffic` subjects the request to the quotas for messages and connections, from which administrative requests
  * are exempt.
  */
-type HeldRequest = ConsoleRequest & Pick<OwnRequest, 'hold' | 'countAsTraffic'>;
+type ChargedRequest = ConsoleRequest & Pick<ConsoleOperationRequest, 'chargeMemory' | 'countAsTraffic'>;
 
 /** The query parameters that every endpoint accepts for its calls to other nodes. */
 const commonQuery = { timeoutMs: duration({ max: waitMaxMs }) };
 /** Maximum body size for a client that has not logged in. */
 const loginBytesMax = 16 * 1024;
 /** Interval at which the login of a live viewer is checked again, in case it has ended without a notification. */
-const recheckMs = 10_000;
+const viewerRecheckMs = 10_000;
 /** Maximum live responses of one account, so that it cannot use up the limit of the whole console. */
 const viewersOfUserMax = 25;
 /** Maximum live responses of one tenant. A tenant creates its own accounts, so the limit per account is not enough. */
@@ -103,7 +103,7 @@ const shortBodyBytesMax = 65_536;
  * The byte budget for the requests that start in one turn of the event loop, and the fixed cost of a request besides
  * its body.
  */
-const [turnBytes, requestBytes] = [100_000, 8192];
+const [bytesPerTurn, requestOverheadBytes] = [100_000, 8192];
 /**
  * A poll is a request that a client repeats all the time, such as that of a worker for tasks. An identical poll is
  * written to the audit log at most once in `pollAuditMs`, unless there are more than `auditedPollsMax` different polls.
@@ -140,7 +140,7 @@ export class ConsoleApp {
   constructor(parts: ConsoleParts) {
     this.#parts = parts;
     this.guard = new RequestGuard(parts);
-    this.#budget = new TurnBudget(parts.clock, turnBytes);
+    this.#budget = new TurnBudget(parts.clock, bytesPerTurn);
     this.#longBodies = new SliceQueue(parts.clock);
   }
 
@@ -171,7 +171,7 @@ export class ConsoleApp {
     if (path === '/livez') return textResponse('ok');
     if (path === '/readyz') return readiness(node);
     if (!isServed(node, path)) throw new ClusterError('stopped', 'the node stops: try another one', { ran: false });
-    const refused = this.guard.checkSource(request) ?? checkType(request);
+    const refused = this.guard.checkOrigin(request) ?? checkContentType(request);
     if (refused !== undefined) return refused;
     const preflight = findCorsOrigin(request, corsOrigins) === undefined ? undefined : handlePreflight(request);
     if (preflight !== undefined) return preflight;
@@ -250,7 +250,11 @@ export class ConsoleApp {
     };
     try {
       hold(findJsonHeapBytes(request.body));
-      const response = await this.#runInTenantTurn(found, { ...request, hold, countAsTraffic }, caller);
+      const response = await this.#runWithTenantFairness(
+        found,
+        { ...request, chargeMemory: hold, countAsTraffic },
+        caller,
+      );
       if (!('run' in response)) return response;
       // A live response counts as a connection. `findRefusal` also refuses when the heap is full, but an operator must
       // be able to watch a node in that state. The check therefore only runs for callers with a connection quota.
@@ -272,9 +276,9 @@ export class ConsoleApp {
    * If a tenant's user publishes an event, the request waits in the node's scheduler, which shares the CPU fairly
    * between tenants. All other requests start immediately.
    */
-  #runInTenantTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<ConsoleResponse> {
+  #runWithTenantFairness(found: FoundRoute, request: ChargedRequest, caller: Caller): Promise<ConsoleResponse> {
     const { tenant } = caller;
-    const run = (): Promise<ConsoleResponse> => this.#runInTurn(found, request, caller);
+    const run = (): Promise<ConsoleResponse> => this.#runWithinTurnBudget(found, request, caller);
     if (tenant === undefined || found.route.operation.http !== 'POST /api/publish') return run();
     return Promise.resolve(tenantTurnsOf(this.#parts.clock).admit(tenant, run));
   }
@@ -283,29 +287,29 @@ export class ConsoleApp {
    * Runs a request within the budget of the current turn of the event loop, or later. A waiting request holds its
    * connection, so the limit on connections bounds the queue.
    */
-  #runInTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<ConsoleResponse> {
+  #runWithinTurnBudget(found: FoundRoute, request: ChargedRequest, caller: Caller): Promise<ConsoleResponse> {
     const run = (): Promise<ConsoleResponse> => this.#run(found, request, caller);
     if (request.body.length > shortBodyBytesMax) return this.#longBodies.run(prepareJson(request)).then(run);
-    const cost = requestBytes + request.body.length;
+    const cost = requestOverheadBytes + request.body.length;
     return this.#budget.take(cost) ? run() : this.#budget.runLater(cost, run);
   }
 
-  async #run({ route, path }: FoundRoute, request: HeldRequest, caller: Caller): Promise<ConsoleResponse> {
+  async #run({ route, path }: FoundRoute, request: ChargedRequest, caller: Caller): Promise<ConsoleResponse> {
     const { operation, query, body } = route;
-    const { right, audit } = operation;
+    const { right: requiredPermission, audit } = operation;
     // A strict endpoint rejects every unknown query parameter. The others reject only those that look like a misplaced
     // option, such as a field of the body.
     if (operation.hasStrictQuery === true) checkQuery({ ...query, ...commonQuery }, request);
-    else refuseMisplaced({ ...query, ...commonQuery }, body, request);
+    else rejectMisplacedOptions({ ...query, ...commonQuery }, body, request);
     const input = { ...readQuery(query, request), ...(body && readBody(body, request)), ...path };
     let result = 'done';
     let response: unknown;
     try {
       // Refuses a user who must first replace an initial password.
       requireOwnPassword(caller, operation.http);
-      // `admit` checks the caller's permission, and `answer` is the handler.
-      operation.admit(input, caller);
-      response = await operation.answer(input, this.#createRequest(request, caller));
+      // `checkAccess` checks the caller's permission, and `handleHttp` is the handler.
+      operation.checkAccess(input, caller);
+      response = await operation.handleHttp(input, this.#createRequest(request, caller));
       return response instanceof Live ? response : await longJsonResponse(this.#parts.clock, response);
     } catch (error) {
       result = ClusterError.from(error, 'internal').code;
@@ -316,7 +320,8 @@ export class ConsoleApp {
         // The audit log has a separate part for refused requests and for routine ones, so that they cannot push out the
         // entries of administrators. A request is routine if its operation requires no fixed permission, or if the
         // caller relies on a permission for single names, such as `append` to one stream.
-        const isNonAdministrative = right === undefined || findNamedPermission(operation, caller) !== undefined;
+        const isNonAdministrative =
+          requiredPermission === undefined || findNamedPermission(operation, caller) !== undefined;
         const kind = isNonAdministrative || result === 'unauthorized' ? 'other' : 'administration';
         const entry = { ...caller.author, from: request.from, ...change, result };
         if (audit.isPolled === true) this.#recordPoll(entry);
@@ -332,7 +337,7 @@ export class ConsoleApp {
     }
   }
 
-  #createRequest(request: HeldRequest, caller: Caller): OwnRequest {
+  #createRequest(request: ChargedRequest, caller: Caller): ConsoleOperationRequest {
     const { clock, api, sample, fleet, schemas, tokens, operations, audit } = this.#parts;
     const { tenant } = caller;
     const node = tenant === undefined ? this.#parts.node : toTenantNode(this.#parts.node, tenant, operations);
@@ -362,14 +367,14 @@ export class ConsoleApp {
       body: () => readJson(request),
       // The IETF draft puts the key in quotes, and most clients do not.
       idempotencyKey: readHeader(request, 'idempotency-key')?.replace(/^"(.*)"$/, '$1'),
-      hold: request.hold,
+      chargeMemory: request.chargeMemory,
       countAsTraffic: request.countAsTraffic,
       holdItems: (retention) => this.#parts.usage.holdItems(caller.principal, retention),
       usage: this.#parts.usage,
     };
   }
 
-  #checkViewers({ isPersonal, name, tenant }: Caller): void {
+  #checkViewerLimits({ isPersonal, name, tenant }: Caller): void {
     const viewers = [...this.#viewers].filter((viewer) => viewer.tenant === tenant);
     if (isPersonal && viewers.filter((viewer) => viewer.name === name).length >= viewersOfUserMax) {
       throw new ClusterError('overloaded', `${name} has ${viewersOfUserMax} live responses open: close one`);
@@ -384,7 +389,7 @@ export class ConsoleApp {
    * error becomes the event `failed`.
    */
   #endWithLogin({ run, hasOwnLimit = false }: LiveResponse, request: ConsoleRequest, caller: Caller): LiveResponse {
-    if (!hasOwnLimit) this.#checkViewers(caller);
+    if (!hasOwnLimit) this.#checkViewerLimits(caller);
     const { clock, usage } = this.#parts;
     return {
       hasOwnLimit,
@@ -396,8 +401,8 @@ export class ConsoleApp {
         };
         const check = (): Promise<unknown> =>
           this.guard.findCaller(request, caller).then((found) => found ?? fail('the login has ended'), fail);
-        const stopRechecks = every(clock, recheckMs, () => void check());
-        const unlisten = this.guard.follow(request, caller, check);
+        const stopRechecks = every(clock, viewerRecheckMs, () => void check());
+        const unlisten = this.guard.watchLogin(request, caller, check);
         gone.listen((reason) => end.cancel(reason));
         if (!hasOwnLimit) this.#viewers.add(caller);
         const quotaUsage = usage.open(caller.principal);
@@ -447,7 +452,7 @@ function readiness(node: ConsoleNode): PlainResponse {
  * Refuses a POST that is not JSON, as a CSRF defence. Browsers send JSON cross-site only after a preflight, which this
  * server grants only to `corsOrigins`.
  */
-function checkType(request: ConsoleRequest): PlainResponse | undefined {
+function checkContentType(request: ConsoleRequest): PlainResponse | undefined {
   const type = readHeader(request, 'content-type')?.split(';')[0]?.trim().toLowerCase();
   if (request.method !== 'POST' || type === 'application/json') return undefined;
   return refusal(415, 'send the header content-type: application/json');

@@ -34,7 +34,7 @@ const stopGraceMs = 2000;
  */
 export function createConsole(node: ClusterNode, rawOptions: ConsoleOptions = {}): NodeConsole {
   checkRunning(node);
-  const options = read(consoleFields, rawOptions, { of: 'createConsole' });
+  const options = read(consoleFields, rawOptions, { ownerName: 'createConsole' });
   return new ConsoleOnNode(node, checkListen(node, options), options);
 }
 

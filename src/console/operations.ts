@@ -2,7 +2,7 @@
  * The HTTP endpoints that the console, the web server of a node, declares itself. All others come from the features. In
  * each declaration:
  * - `right` is the required permission. `every-login` admits any authenticated user.
- * - `answer` is the handler.
+ * - `handleHttp` is the handler.
  * - `tenants: 'by-view'` opens the endpoint to the users of tenants, whose handler gets a view of the node that is
  *   restricted to their tenant.
  * - `audit` lists the inputs that go into the audit log.
@@ -21,7 +21,7 @@ import { describeEvents } from './clients/async-api.js';
 import { allowCall, takesKeyHeader } from './clients/service-calls.js';
 import { toColumns } from './fleet/fleet-day.js';
 import { figuresOf, pickFigures } from './fleet/fleet-figures.js';
-import type { OwnRequest } from './own-request.js';
+import type { ConsoleOperationRequest } from './own-request.js';
 import { relayCall } from './relay-call.js';
 import { tokenOperations } from './access/token-operations.js';
 import { LiveFeed } from './live-feed.js';
@@ -40,19 +40,20 @@ export const operations = [
     summary: 'show all nodes with their counters, and the members as each of them sees them',
     http: 'GET /api/overview',
     right: ['view', 'cluster'],
-    answer: (_input, { sample }: OwnRequest) => sample.read(),
+    handleHttp: (_input, { sample }: ConsoleOperationRequest) => sample.read(),
   }),
   defineOperation({
     summary: 'summarize devices, connections, reports per second, alarms and backlogs, for the areas that you may view',
     http: 'GET /api/fleet',
     right: requireSomeView,
-    answer: async (_input, { fleet, caller }: OwnRequest) => pickFigures(await fleet.readCurrent(), figuresOf(caller)),
+    handleHttp: async (_input, { fleet, caller }: ConsoleOperationRequest) =>
+      pickFigures(await fleet.readCurrent(), figuresOf(caller)),
   }),
   defineOperation({
     summary: 'get the same summary for each minute of the last 24 hours',
     http: 'GET /api/fleet/day',
     right: requireSomeView,
-    answer: async (_input, { fleet, caller, clock }: OwnRequest) =>
+    handleHttp: async (_input, { fleet, caller, clock }: ConsoleOperationRequest) =>
       toColumns(await fleet.readDay(), figuresOf(caller), clock.wallMs()),
   }),
   defineOperation({
@@ -71,11 +72,14 @@ export const operations = [
       limitPatterns(topics);
       for (const pattern of topics) caller.principal.requirePattern(pattern);
     },
-    answer: ({ topic: topics = [], search = '', sample = false, limit = Infinity }, request: OwnRequest) => {
+    handleHttp: (
+      { topic: topics = [], search = '', sample = false, limit = Infinity },
+      request: ConsoleOperationRequest,
+    ) => {
       const { node, caller } = request;
       if (topics.length === 0 && !sample) throw new ClusterError('invalid-options', 'give topic, sample, or both');
       // Charge the memory of the patterns to the caller while the response is open.
-      request.hold(weighPatterns(topics));
+      request.chargeMemory(weighPatterns(topics));
       const feedRequest = { topics, search, sample, eventsPerSecond: limit, caller };
       return new Live<Omit<BusEvent, 'captures'> & { atMs: number }>((send, end) =>
         new LiveFeed({ ...request, bus: node.bus }, feedRequest, send).run(end),
@@ -96,7 +100,7 @@ export const operations = [
     takesAnyBody: true,
     right: ({ service }, caller) => caller.require('call', service),
     audit: ['node'],
-    answer: ({ service, method, ...routing }, request: OwnRequest): unknown => {
+    handleHttp: ({ service, method, ...routing }, request: ConsoleOperationRequest): unknown => {
       const { node, caller, clock, options, holdItems, body, idempotencyKey, trace } = request;
       const isKeyed = idempotencyKey !== undefined && takesKeyHeader(node, service);
       const call = allowCall(node, caller, {
@@ -120,7 +124,8 @@ export const operations = [
     summary: 'describe the events that programs have defined, as an AsyncAPI document',
     http: 'GET /api/asyncapi.json',
     right: 'every-login',
-    answer: async (_input, { schemas, caller }: OwnRequest) => describeEvents(await schemas.read(), caller),
+    handleHttp: async (_input, { schemas, caller }: ConsoleOperationRequest) =>
+      describeEvents(await schemas.read(), caller),
   }),
   ...tokenOperations,
   defineOperation({
@@ -129,7 +134,7 @@ export const operations = [
     http: 'POST /api/password',
     tenants: 'by-view',
     right: 'every-login',
-    answer: ({ old, password }, { changePassword }: OwnRequest) => changePassword(old, password),
+    handleHttp: ({ old, password }, { changePassword }: ConsoleOperationRequest) => changePassword(old, password),
     commands: ['password'],
   }),
   defineOperation({
@@ -146,6 +151,6 @@ export const operations = [
     tenants: 'by-view',
     right: 'every-login',
     audit: false,
-    answer: (call, request: OwnRequest): unknown => relayCall(call, request),
+    handleHttp: (call, request: ConsoleOperationRequest): unknown => relayCall(call, request),
   }),
 ];

@@ -12,7 +12,7 @@ import type { AuditChange } from '../host/audit-log.js';
  * The context that the handler of an HTTP endpoint receives. Endpoints of features see only an `OperationRequest`.
  * Those that the console declares itself also use these members.
  */
-export interface OwnRequest extends OperationRequest {
+export interface ConsoleOperationRequest extends OperationRequest {
   readonly node: ConsoleNode;
   readonly caller: Caller;
   /** The counters of all nodes. */
@@ -33,7 +33,7 @@ export interface OwnRequest extends OperationRequest {
    */
   readonly confirmPassword: (password: string | undefined) => Promise<boolean>;
   /** Charges more heap bytes to the caller until the request has ended. Throws `overloaded`. */
-  readonly hold: (bytes: number) => void;
+  readonly chargeMemory: (bytes: number) => void;
   /** Subjects the request to the quotas for messages and connections. Throws `overloaded` or `too-large`. */
   readonly countAsTraffic: () => void;
   /** Writes into the audit log, with the name and address of the caller. */

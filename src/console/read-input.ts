@@ -2,7 +2,7 @@
  * Reads and validates the input of an HTTP API request from its query string and its JSON body. A `Shape` declares the
  * fields that the endpoint accepts.
  */
-import { formOf, type ResolvedShape, type Shape, unitNameOf } from '../config/field.js';
+import { formOf, type ResolvedShape, type Shape, findShortName } from '../config/field.js';
 import { fields } from '../config/kinds.js';
 import { read } from '../config/read.js';
 import { bothCases, suggestName } from '../config/similar-names.js';
@@ -47,7 +47,7 @@ export function checkQuery(shape: Shape, { query }: Pick<ConsoleRequest, 'query'
  * not have. That is the case for a field of the body, and for `group` and `idempotencyKey`, which are options of the
  * Node.js API that not every endpoint supports.
  */
-export function refuseMisplaced(
+export function rejectMisplacedOptions(
   shape: Shape,
   body: Shape | undefined,
   request: Pick<ConsoleRequest, 'query' | 'body'>,
@@ -78,7 +78,7 @@ export function readBody<S extends Shape>(shape: S, request: Pick<ConsoleRequest
 
 /** Lists the accepted spellings of a field. For example, `timeoutMs` is also read as `timeout` and `timeout_ms`. */
 function spellingsOf(shape: Shape, name: string): readonly string[] {
-  const withUnit = shape[name] && unitNameOf(shape, name, shape[name]);
+  const withUnit = shape[name] && findShortName(shape, name, shape[name]);
   return [name, ...bothCases(name), ...(withUnit === undefined ? [] : bothCases(withUnit))];
 }
 
@@ -106,7 +106,7 @@ function readFields<S extends Shape>(shape: S, input: object, from: 'code' | 'te
 /** Parses the body as JSON. An empty body is `undefined`. */
 export function readJson({ body }: Pick<ConsoleRequest, 'body'>): unknown {
   const preparedResult = preparedBodies.get(body);
-  return preparedResult === undefined ? finishNow(readInSlices(body)) : preparedResult();
+  return preparedResult === undefined ? finishNow(parseBodyInSlices(body)) : preparedResult();
 }
 
 /**
@@ -115,7 +115,7 @@ export function readJson({ body }: Pick<ConsoleRequest, 'body'>): unknown {
  */
 export function* prepareJson({ body }: Pick<ConsoleRequest, 'body'>): Sliced<void> {
   try {
-    const value = yield* readInSlices(body);
+    const value = yield* parseBodyInSlices(body);
     preparedBodies.set(body, () => value);
   } catch (error) {
     preparedBodies.set(body, () => {
@@ -128,7 +128,7 @@ export function* prepareJson({ body }: Pick<ConsoleRequest, 'body'>): Sliced<voi
 /** The results of `prepareJson`, by body. Each function returns the value or throws the error. */
 const preparedBodies = new WeakMap<Uint8Array, () => unknown>();
 
-function* readInSlices(body: Uint8Array): Sliced<unknown> {
+function* parseBodyInSlices(body: Uint8Array): Sliced<unknown> {
   if (body.length === 0) return undefined;
   const text = bytesToText(body);
   // Dense JSON has so many objects and arrays that parsing it would need too much memory.

@@ -15,7 +15,7 @@ import { createMsgpackCodec } from '../io/codec/msgpack-codec.js';
 import { encodeLater } from '../io/codec/codec-queue.js';
 import { isIterable } from './clients/operation-calls.js';
 import { allowCall } from './clients/service-calls.js';
-import type { OwnRequest } from './own-request.js';
+import type { ConsoleOperationRequest } from './own-request.js';
 import { isTraffic } from './traffic.js';
 
 /**
@@ -33,7 +33,7 @@ export interface RelayedCall {
 }
 
 /** How a relayed call is run and audited. */
-interface Plan {
+interface CallPlan {
   readonly audit: AuditRule | undefined;
   /** Checks the permissions and makes the call. Returns a promise, or the items of a stream. */
   readonly run: (options: InvokeOptions) => unknown;
@@ -51,13 +51,16 @@ const inputHeapBytesMax = 16 * 1024 * 1024;
  * request with its permission and audit rule. The field `wire` of an operation names its service method. A service of
  * the application needs the permission `call`. See docs/decisions/0054-people-and-scripts.md.
  */
-export async function relayCall(call: RelayedCall, request: OwnRequest): Promise<Uint8Array | Live<Uint8Array>> {
+export async function relayCall(
+  call: RelayedCall,
+  request: ConsoleOperationRequest,
+): Promise<Uint8Array | Live<Uint8Array>> {
   const input = decodeInput(call.input);
   // One encoded byte can become a whole object, so charge the decoded size and not that of the body.
-  request.hold(toHeapBytes(input));
+  request.chargeMemory(toHeapBytes(input));
   const { audit, run } = isSystemService(call.service)
-    ? planOperation(call, input, request)
-    : planCall(call, input, request);
+    ? planBuiltInCall(call, input, request)
+    : planApplicationCall(call, input, request);
   const routing = withoutUndefined({ node: call.node, timeoutMs: call.timeoutMs });
   const recordAudit = (result: string, output?: unknown): void => {
     if (audit === undefined) return;
@@ -94,7 +97,7 @@ function decodeInput(text: string): unknown {
   }
 }
 
-function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): Plan {
+function planBuiltInCall(call: RelayedCall, input: unknown, request: ConsoleOperationRequest): CallPlan {
   const operation = request.operations.find(
     ({ wire }) => wire?.service.name === call.service && wire.name === call.method,
   );
@@ -109,9 +112,12 @@ function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): 
     // and not administration. It is then audited like a frequent call.
     audit: audit && findNamedPermission(operation, caller) ? { ...audit, isFrequent: true } : audit,
     run: (options) => {
-      // `admit` checks the permission. If the operation has no fixed permission, the check reads names from the input,
+      // `checkAccess` checks the permission. If the operation has no fixed permission, the check reads names from the input,
       // such as that of a stream, so those fields are validated first.
-      operation.admit(operation.right === undefined ? readPermissionFields(operation, input) : Object(input), caller);
+      operation.checkAccess(
+        operation.right === undefined ? readPermissionFields(operation, input) : Object(input),
+        caller,
+      );
       checkKind(call, wire.method.kind === 'stream');
       // The node that handles the call needs the user's name. It charges the buffered items of a stream to that user,
       // and records in the device history who sent a device command.
@@ -139,7 +145,11 @@ function readPermissionFields({ input: shape }: Operation, input: unknown): obje
   );
 }
 
-function planCall(call: RelayedCall, input: unknown, { node, caller, countAsTraffic }: OwnRequest): Plan {
+function planApplicationCall(
+  call: RelayedCall,
+  input: unknown,
+  { node, caller, countAsTraffic }: ConsoleOperationRequest,
+): CallPlan {
   countAsTraffic();
   const { service, method } = call;
   return {
@@ -164,7 +174,7 @@ function checkKind({ method, isStream = false }: RelayedCall, isDeclaredAsStream
  */
 async function* readItems(
   open: () => unknown,
-  { caller, clock }: OwnRequest,
+  { caller, clock }: ConsoleOperationRequest,
   record: (result: string) => void,
 ): AsyncIterable<Uint8Array> {
   const { principal } = caller;

@@ -1,5 +1,5 @@
 import type { Shape } from '../config/field.js';
-import type { Entry, Operation } from '../host/operations/operation.js';
+import type { FeatureEntry, Operation } from '../host/operations/operation.js';
 
 /**
  * An endpoint of the HTTP API. It serves one *operation*, the declaration of a request with its inputs, permission and
@@ -17,7 +17,7 @@ export interface Route {
 }
 
 /** Creates the routes of the operations that have an HTTP endpoint. */
-export function toRoutes(entries: readonly Entry[]): readonly Route[] {
+export function toRoutes(entries: readonly FeatureEntry[]): readonly Route[] {
   return entries.flatMap((operation) => {
     if (operation.kind !== 'operation' || operation.http === undefined) return [];
     const [method = '', path = ''] = operation.http.split(' ');

@@ -37,7 +37,7 @@ const depthMax = 64;
  * event. `work` is what a rule does later because of its events, such as running timers and sending outputs. The
  * threshold for events is higher, so that a flood of events cannot starve that work.
  */
-const stepsToBegin = { event: 0.75 * quotaStepsMax, work: 0.5 * quotaStepsMax };
+const quotaNeededToStart = { event: 0.75 * quotaStepsMax, work: 0.5 * quotaStepsMax };
 
 /** Retry interval for work that is waiting for the quota. */
 export const quotaRetryMs = 100;
@@ -46,11 +46,11 @@ export const quotaRetryMs = 100;
  * After `checkCapacity` has rejected an event, it rejects all events for this long. The sender retries the rejected
  * event, and without this period its later events would be accepted first as soon as the quota starts to refill.
  */
-const refusalMs = 50;
+const rejectionPeriodMs = 50;
 
 /**
  * Keeps the rule expressions of one tenant from monopolising the CPU of a node. A tenant is a customer who shares the
- * cluster, and work is measured in abstract steps, which the instrumented evaluator charges with `spend` and `weigh`.
+ * cluster, and work is measured in abstract steps, which the instrumented evaluator charges with `spend` and `spendForSize`.
  *
  * There is a limit per evaluation, and a token bucket (the quota) across evaluations. The first limit alone would not
  * be enough, because a tenant chooses how many rules and expressions an event passes through. Evaluations never
@@ -60,15 +60,15 @@ export class Budget {
   static readonly #byClock = new WeakMap<WallClock, Map<string, Budget>>();
   readonly tenant: string;
   readonly #clock: BudgetClock;
-  readonly #refusedAtMs = { event: -Infinity, work: -Infinity };
-  /** Steps in the bucket at the last `begin`. `#used` is deducted at the next one. */
+  readonly #rejectedAtMs = { event: -Infinity, work: -Infinity };
+  /** Steps in the bucket at the last `begin`. `#stepsSinceBegin` is deducted at the next one. */
   #quota = quotaStepsMax;
   #filledAtMs = 0;
   /** Steps spent since the last `begin`. */
-  #used = 0;
+  #stepsSinceBegin = 0;
   /** Steps refilled since the first call of `isLowFor` in this event loop turn. Undefined before that call. */
   #refilledInTurn: number | undefined;
-  #refusal: ClusterError | undefined;
+  #abortError: ClusterError | undefined;
   /** Cached error of `checkCapacity`, because capturing its stack would be most of the cost of a rejection. */
   #busyError: ClusterError | undefined;
 
@@ -93,25 +93,25 @@ export class Budget {
    * it again.
    */
   get refusal(): ClusterError | undefined {
-    return this.#refusal;
+    return this.#abortError;
   }
 
   /** Starts an evaluation: deducts the previous one from the quota, and refills the quota for the elapsed time. */
   begin(): void {
     const nowMs = this.#clock.wallMs();
     const refill = (Math.max(0, nowMs - this.#filledAtMs) * quotaStepsPerSecond) / 1000;
-    const remaining = this.#quota - this.#used;
+    const remaining = this.#quota - this.#stepsSinceBegin;
     this.#quota = Math.min(quotaStepsMax, remaining + refill);
     if (this.#refilledInTurn !== undefined) this.#refilledInTurn += this.#quota - remaining;
     this.#filledAtMs = nowMs;
-    this.#used = 0;
-    this.#refusal = undefined;
+    this.#stepsSinceBegin = 0;
+    this.#abortError = undefined;
   }
 
   /** Refills the quota completely, for a caller that uses a simulated clock and limits its own running time. */
   refill(): void {
     this.#quota = quotaStepsMax;
-    this.#used = 0;
+    this.#stepsSinceBegin = 0;
     this.#refilledInTurn = undefined;
   }
 
@@ -119,7 +119,7 @@ export class Budget {
    * True if deferrable work should not start now, because it might fail halfway. Must not be called during an
    * evaluation.
    */
-  isLowFor(workKind: keyof typeof stepsToBegin): boolean {
+  isLowFor(workKind: keyof typeof quotaNeededToStart): boolean {
     this.begin();
     if (this.#refilledInTurn === undefined && this.#clock.afterTurn !== undefined) {
       this.#refilledInTurn = 0;
@@ -127,7 +127,7 @@ export class Budget {
     }
     // Callers keep working until this returns true. On a slow machine, steps are refilled as fast as they are spent, so
     // such a loop would block the event loop forever. Steps that were refilled in this turn are therefore ignored.
-    return this.#quota - (this.#refilledInTurn ?? 0) < stepsToBegin[workKind];
+    return this.#quota - (this.#refilledInTurn ?? 0) < quotaNeededToStart[workKind];
   }
 
   readonly #endTurn = (): void => {
@@ -135,13 +135,13 @@ export class Budget {
   };
 
   /** Throws `overloaded` if the quota is low, so that the sender of an event retries. */
-  checkCapacity(workKind: keyof typeof stepsToBegin): void {
+  checkCapacity(workKind: keyof typeof quotaNeededToStart): void {
     const nowMs = this.#clock.wallMs();
-    // Within `refusalMs` of a rejection, reject again without a check. The wall clock may jump back, hence the absolute
+    // Within `rejectionPeriodMs` of a rejection, reject again without a check. The wall clock may jump back, hence the absolute
     // value.
-    if (Math.abs(nowMs - this.#refusedAtMs[workKind]) >= refusalMs) {
+    if (Math.abs(nowMs - this.#rejectedAtMs[workKind]) >= rejectionPeriodMs) {
       if (!this.isLowFor(workKind)) return;
-      this.#refusedAtMs[workKind] = nowMs;
+      this.#rejectedAtMs[workKind] = nowMs;
     }
     this.#busyError ??= createBusyRefusal();
     throw this.#busyError;
@@ -152,11 +152,11 @@ export class Budget {
    * the quota.
    */
   spend(steps: number): void {
-    const used = this.#used + steps;
-    if (used > evaluationStepsMax) this.#refuse('too-large', tooManySteps);
-    if (used > this.#quota) this.#refuse('overloaded', quotaIsUsed);
-    if (this.#refusal !== undefined) throw this.#refusal;
-    this.#used = used;
+    const used = this.#stepsSinceBegin + steps;
+    if (used > evaluationStepsMax) this.#abortEvaluation('too-large', tooManyStepsMessage);
+    if (used > this.#quota) this.#abortEvaluation('overloaded', quotaExhaustedMessage);
+    if (this.#abortError !== undefined) throw this.#abortError;
+    this.#stepsSinceBegin = used;
   }
 
   /**
@@ -168,37 +168,37 @@ export class Budget {
     if (steps > quotaStepsMax) {
       throw new ClusterError('too-large', `this needs ${steps} steps, and a tenant has ${quotaStepsMax} at once`);
     }
-    if (steps > this.#quota) throw new ClusterError('overloaded', quotaIsUsed);
-    this.#used = steps;
+    if (steps > this.#quota) throw new ClusterError('overloaded', quotaExhaustedMessage);
+    this.#stepsSinceBegin = steps;
   }
 
   /**
    * Charges for the size of a value. A part that occurs twice counts twice, as it does when the value is compared or
    * sent.
    */
-  weigh(value: unknown, depth = 0): void {
+  spendForSize(value: unknown, depth = 0): void {
     if (typeof value === 'string' || isBytes(value)) return this.spend(value.length / charactersPerStep);
     if (typeof value !== 'object' || value === null) return undefined;
-    if (depth > depthMax) this.#refuse('too-large', `a value is nested deeper than ${depthMax}`);
+    if (depth > depthMax) this.#abortEvaluation('too-large', `a value is nested deeper than ${depthMax}`);
     // Any other object costs extra, because it may come from another realm (`node:vm`), and the checks that recognise a
     // `Map` or `Set` from there are slow.
     if (!Array.isArray(value) && !isPlainObject(value) && !(value instanceof Optional)) this.spend(60);
     const parts = toParts(value);
     // For anything but an array, `toParts` has already done the work of listing the keys and values. That is added
     // directly, so that it counts even if `spend` below throws.
-    if (parts !== value) this.#used += parts.length * 2;
+    if (parts !== value) this.#stepsSinceBegin += parts.length * 2;
     this.spend(4 + parts.length);
-    for (const part of parts) this.weigh(part, depth + 1);
+    for (const part of parts) this.spendForSize(part, depth + 1);
     return undefined;
   }
 
-  #refuse(code: 'too-large' | 'overloaded', why: string): void {
-    this.#refusal ??= new ClusterError(code, why);
+  #abortEvaluation(code: 'too-large' | 'overloaded', why: string): void {
+    this.#abortError ??= new ClusterError(code, why);
   }
 }
 
-const tooManySteps = `the expression needs more than ${evaluationStepsMax} steps, which is the limit for a tenant; use smaller values or fewer loops`;
-const quotaIsUsed = `the rules of the tenant need more than ${quotaStepsMax} steps at once, or ${quotaStepsPerSecond} in a second`;
+const tooManyStepsMessage = `the expression needs more than ${evaluationStepsMax} steps, which is the limit for a tenant; use smaller values or fewer loops`;
+const quotaExhaustedMessage = `the rules of the tenant need more than ${quotaStepsMax} steps at once, or ${quotaStepsPerSecond} in a second`;
 
 /** Lists what a container holds: the items of a list, or the keys and values of an object or map. */
 function toParts(value: object): readonly unknown[] {

@@ -21,11 +21,11 @@ import {
   noteMissingFields,
   type PartialCondition,
   toPartialCondition,
-  toServesAsPrevious,
+  toPreviousPropertyTest,
   type UnknownIf,
 } from './missing-fields.js';
 import { type Instrument, parseExpression } from './parse-expression.js';
-import { runCounted, runInLibrary, runWithPauses } from './run-expression.js';
+import { runCounted, runInCelJs, runWithPauses } from './run-expression.js';
 import type { WorkMeter } from './work-meter.js';
 
 /** The names, functions and limits that apply to the expressions of one rule or bridge. */
@@ -48,12 +48,12 @@ export interface ExpressionScope {
   /** Defers compilation. If undefined, each expression is compiled and checked immediately. */
   readonly later?: CompileLater | undefined;
   /** The device attributes that expressions may use. Undefined if they may use none. */
-  readonly offered?: OfferedAttributes | undefined;
+  readonly optionalAttributes?: OptionalAttributes | undefined;
   /**
    * The attribute names that are declared as variables. Only set in the variant that `#compilerFor` creates. Their
-   * values are in `facts` of the message.
+   * values are in `declaredAttributes` of the message.
    */
-  readonly facts?: readonly string[];
+  readonly declaredAttributes?: readonly string[];
 }
 
 /**
@@ -61,11 +61,11 @@ export interface ExpressionScope {
  * variables only for an expression that would be invalid without them. A rule can therefore use the same names for
  * something else, such as a capture, and a valid expression never changes its meaning.
  */
-export interface OfferedAttributes {
+export interface OptionalAttributes {
   /** The CEL type of each name. */
   readonly types: Readonly<Record<string, string>>;
   /** The position at which each name is first used. The compiler fills this map. */
-  readonly used: Map<string, SourcePosition>;
+  readonly firstUses: Map<string, SourcePosition>;
 }
 
 /**
@@ -85,10 +85,10 @@ export class ExpressionCompiler {
    * All names that the compiled expressions use. The set is shared with derived compilers, such as those of
    * `withVariables`.
    */
-  readonly used: Set<string>;
+  readonly usedNames: Set<string>;
   readonly #environment: Environment;
   readonly #scope: ExpressionScope;
-  readonly #report: ReportError;
+  readonly #reportError: ReportError;
   readonly #clock: WallClock;
   readonly #names: readonly string[];
   /**
@@ -100,10 +100,10 @@ export class ExpressionCompiler {
   #withAttributes: ExpressionCompiler | undefined;
 
   constructor(scope: ExpressionScope, report: ReportError, used: Set<string> = new Set()) {
-    this.used = used;
+    this.usedNames = used;
     const { captures = [], variables = [], functions, clock } = scope;
     this.#scope = scope;
-    this.#report = report;
+    this.#reportError = report;
     this.#clock = clock;
     this.#names = [...new Set([...builtInNames, ...captures, ...variables])];
     const acceptsEveryName = scope.captures === undefined;
@@ -117,7 +117,9 @@ export class ExpressionCompiler {
     for (const name of this.#names.slice(builtInNames.length)) {
       this.#environment.registerVariable(name, untyped.has(name) ? 'dyn' : 'string');
     }
-    for (const name of scope.facts ?? []) this.#environment.registerVariable(name, scope.offered?.types[name] ?? 'dyn');
+    for (const name of scope.declaredAttributes ?? []) {
+      this.#environment.registerVariable(name, scope.optionalAttributes?.types[name] ?? 'dyn');
+    }
   }
 
   /** The names that expressions can use. */
@@ -127,7 +129,7 @@ export class ExpressionCompiler {
 
   /** The device attributes that the compiled expressions use. */
   get usedAttributes(): readonly string[] {
-    return [...(this.#scope.offered?.used.keys() ?? [])];
+    return [...(this.#scope.optionalAttributes?.firstUses.keys() ?? [])];
   }
 
   /** Limits the work of the expressions if they belong to a tenant. */
@@ -146,14 +148,18 @@ export class ExpressionCompiler {
     const key = JSON.stringify(names);
     const derived =
       this.#derivedCompilers.get(key) ??
-      new ExpressionCompiler({ ...this.#scope, variables: [...variables, ...names] }, this.#report, this.used);
+      new ExpressionCompiler(
+        { ...this.#scope, variables: [...variables, ...names] },
+        this.#reportError,
+        this.usedNames,
+      );
     this.#derivedCompilers.set(key, derived);
     return derived;
   }
 
   /** Returns a compiler with the same scope that sends its errors to `report`. */
   withReport(report: ReportError): ExpressionCompiler {
-    return new ExpressionCompiler(this.#scope, report, this.used);
+    return new ExpressionCompiler(this.#scope, report, this.usedNames);
   }
 
   /** Compiles an expression. If it is invalid, reports the position and the reason, and returns `undefined`. */
@@ -179,7 +185,7 @@ export class ExpressionCompiler {
    *
    * `text` is parsed only at the first message. Compilation may be deferred, so it is not known to be valid before.
    */
-  toPartial(
+  toThreeValued(
     text: string,
     fullCondition: RuleValue<boolean>,
     roots: readonly string[],
@@ -195,7 +201,7 @@ export class ExpressionCompiler {
         ast: this.parse(text),
         roots,
         unknownIf,
-        whole: fullCondition,
+        twoValued: fullCondition,
         compile,
       });
     let run: PartialCondition | undefined;
@@ -204,20 +210,22 @@ export class ExpressionCompiler {
 
   /**
    * Returns a function that names a field of `value` that `text` needs and that is missing from a message. With
-   * `isInAnyBranch`, this includes fields that only one branch of `&&`, `||` or `?:` needs.
+   * `includesBranches`, this includes fields that only one branch of `&&`, `||` or `?:` needs.
    */
-  toMissingFieldFinder(text: string, isInAnyBranch: boolean, unknownIf: UnknownIf): RuleValue<string | undefined> {
+  toMissingFieldFinder(text: string, includesBranches: boolean, unknownIf: UnknownIf): RuleValue<string | undefined> {
     let run: RuleValue<string | undefined> | undefined;
-    return (message) => (run ??= toMissingFieldFinder(this.parse(text), ['value'], isInAnyBranch, unknownIf))(message);
+    return (message) =>
+      (run ??= toMissingFieldFinder(this.parse(text), ['value'], includesBranches, unknownIf))(message);
   }
 
   /**
    * Returns a test of whether a device report has a property that any of these expressions reads from `previous`, the
    * variable with an earlier report. For `value.properties.t > previous.properties.t`, a report passes if it has `t`.
    */
-  toServesAsPrevious(texts: readonly string[]): RuleValue<boolean> {
+  toPreviousPropertyTest(texts: readonly string[]): RuleValue<boolean> {
     let runs: readonly RuleValue<boolean>[] | undefined;
-    return (report) => (runs ??= texts.map((text) => toServesAsPrevious(this.parse(text)))).some((run) => run(report));
+    return (report) =>
+      (runs ??= texts.map((text) => toPreviousPropertyTest(this.parse(text)))).some((run) => run(report));
   }
 
   /**
@@ -226,7 +234,7 @@ export class ExpressionCompiler {
    */
   toSliced(text: string): RuleValue<Sliced<unknown>> {
     const expression = { environment: this.#environment, functions: this.#scope.functions, text: repairSpaces(text) };
-    const fast = compileFast(this.parse(text), (name) => this.#nameToValue(name));
+    const fast = compileFast(this.parse(text), (name) => this.#toVariableReader(name));
     const clock = this.#clock;
     return function* (message) {
       const result = fast?.(message);
@@ -244,21 +252,27 @@ export class ExpressionCompiler {
    * it.
    */
   #compilerFor({ text }: SourceText): ExpressionCompiler {
-    const attributes = Object.keys(this.#scope.offered?.types ?? {}).filter((name) => !this.#names.includes(name));
+    const attributes = Object.keys(this.#scope.optionalAttributes?.types ?? {}).filter(
+      (name) => !this.#names.includes(name),
+    );
     if (!attributes.some((name) => text.includes(name)) || this.#environment.check(repairSpaces(text)).valid) {
       return this;
     }
-    this.#withAttributes ??= new ExpressionCompiler({ ...this.#scope, facts: attributes }, this.#report, this.used);
+    this.#withAttributes ??= new ExpressionCompiler(
+      { ...this.#scope, declaredAttributes: attributes },
+      this.#reportError,
+      this.usedNames,
+    );
     return this.#withAttributes;
   }
 
   #recordAttributeUses(ast: ASTNode, source: SourceText): void {
-    const { facts, offered } = this.#scope;
+    const { declaredAttributes: facts, optionalAttributes: offered } = this.#scope;
     if (facts === undefined || offered === undefined) return;
     const names = new Set<string>();
     collectNames(ast, names);
-    for (const name of facts.filter((one) => names.has(one) && !offered.used.has(one))) {
-      offered.used.set(name, source.place(source.text.indexOf(name)));
+    for (const name of facts.filter((one) => names.has(one) && !offered.firstUses.has(one))) {
+      offered.firstUses.set(name, source.place(source.text.indexOf(name)));
     }
   }
 
@@ -268,7 +282,7 @@ export class ExpressionCompiler {
     const type = this.#check(source);
     if (type === undefined) return undefined;
     if (type !== 'bool' && type !== 'dyn') {
-      this.#report(source.place(0), 'a condition, which is true or false', `an expression that gives ${type}`);
+      this.#reportError(source.place(0), 'a condition, which is true or false', `an expression that gives ${type}`);
       return undefined;
     }
     const run = this.#toEvaluator(source);
@@ -301,7 +315,7 @@ export class ExpressionCompiler {
       findDate(source.text) ??
       (valid ? this.#findUnmetered(source.text) : explainMistake(source.text, error, this.#names));
     if (mistake === undefined) return type;
-    this.#report(source.place(mistake.offset), mistake.expected, mistake.found);
+    this.#reportError(source.place(mistake.offset), mistake.expected, mistake.found);
     return undefined;
   }
 
@@ -315,13 +329,13 @@ export class ExpressionCompiler {
     const { warn, budget, meter, functions, clock } = this.#scope;
     const environment = this.#environment;
     const run = parseExpression(environment, text, warn, this.#findInstrument());
-    collectNames(run.ast, this.used);
+    collectNames(run.ast, this.usedNames);
     this.#recordAttributeUses(run.ast, source);
     if (budget !== undefined) return noteMissingFields(this.#runInBudget(text, run, budget), run.ast);
-    const fast = compileFast(run.ast, (name) => this.#nameToValue(name));
+    const fast = compileFast(run.ast, (name) => this.#toVariableReader(name));
     const libraryEvaluator = noteMissingFields(
       meter === undefined
-        ? runInLibrary(text, run, clock)
+        ? runInCelJs(text, run, clock)
         : runCounted({ environment, functions, text, meter }, run, clock, meter),
       run.ast,
     );
@@ -339,13 +353,13 @@ export class ExpressionCompiler {
     return meter && ((root) => countExpression(root, meter, functions));
   }
 
-  #nameToValue(name: string): FastValue {
+  #toVariableReader(name: string): FastValue {
     const clock = this.#clock;
     if (name === 'value') return (message) => message.value;
     if (name === 'nowMs') return () => clock.wallMs();
     if (name === 'topic' || name === 'headers' || name === 'source') return (message) => message[name];
     if (this.#scope.variables?.includes(name) === true) return (message) => message.variables?.[name];
-    if (this.#scope.facts?.includes(name) === true) return (message) => message.facts?.[name];
+    if (this.#scope.declaredAttributes?.includes(name) === true) return (message) => message.facts?.[name];
     return (message) => message.captures[name];
   }
 
@@ -354,14 +368,14 @@ export class ExpressionCompiler {
     const runCharged = (context: Record<string, unknown>): unknown => {
       budget.spend(startSteps);
       const result = run(context);
-      budget.weigh(result);
+      budget.spendForSize(result);
       return result;
     };
-    // After an error, `runInLibrary` searches all values of the message for some that cel-js cannot read. The callback
+    // After an error, `runInCelJs` searches all values of the message for some that cel-js cannot read. The callback
     // charges for that search.
-    const evaluate = runInLibrary(text, runCharged, this.#clock, ({ value, variables, facts }) => {
+    const evaluate = runInCelJs(text, runCharged, this.#clock, ({ value, variables, facts }) => {
       budget.spend(errorSteps + text.length);
-      budget.weigh(facts === undefined ? [value, variables] : [value, variables, facts]);
+      budget.spendForSize(facts === undefined ? [value, variables] : [value, variables, facts]);
     });
     return (message) => {
       budget.begin();

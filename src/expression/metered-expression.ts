@@ -96,7 +96,7 @@ function meterEvaluator(evaluator: Evaluator, budget: Budget): void {
   evaluator.run = (node, context) => {
     budget.spend(2);
     const value = run(node, context);
-    if (chargedBySize.has(node)) budget.weigh(value);
+    if (chargedBySize.has(node)) budget.spendForSize(value);
     return value;
   };
   evaluator.tryEval = (node, context) => {

@@ -42,7 +42,7 @@ export interface ParsedCondition {
   readonly roots: readonly string[];
   readonly unknownIf: UnknownIf;
   /** The normal, two-valued compiled form of `text`. */
-  readonly whole: RuleValue<boolean>;
+  readonly twoValued: RuleValue<boolean>;
   /** Compiles one operand of the condition from its source text. */
   compile(text: string): RuleValue<boolean>;
 }
@@ -68,11 +68,11 @@ const numericOperators: ReadonlySet<string> = new Set(['<', '<=', '>', '>=', '+'
  */
 export function toPartialCondition(condition: ParsedCondition): PartialCondition {
   const paths = findPaths(condition.ast, condition.roots, true);
-  const guarded = condition.unknownIf === 'guarded' ? findGuarded(condition.ast, paths) : [];
+  const guarded = condition.unknownIf === 'guarded' ? findGuardedPaths(condition.ast, paths) : [];
   let splitCondition: PartialCondition | undefined;
   return (message) => {
-    if (!isAnyPathMissing(paths, message)) return condition.whole(message);
-    const result = (splitCondition ??= compilePart(condition.ast, condition))(message);
+    if (!isAnyPathMissing(paths, message)) return condition.twoValued(message);
+    const result = (splitCondition ??= compileThreeValued(condition.ast, condition))(message);
     // If all guarded fields are missing, `false` only comes from the presence tests, so the condition is unknown.
     return result === false && guarded.length > 0 && guarded.every((path) => isPathMissing(path, message))
       ? undefined
@@ -92,7 +92,7 @@ export function testsPresence(ast: ASTNode): boolean {
  * Otherwise the result is empty. In `!has(value.t)`, for example, the author means the absence itself, so the result of
  * the condition must stand.
  */
-function findGuarded(ast: ASTNode, paths: readonly Path[]): readonly Path[] {
+function findGuardedPaths(ast: ASTNode, paths: readonly Path[]): readonly Path[] {
   const readPaths = dropParents(paths).filter((path) => path.names[0] === 'value' && path.takesNull !== true);
   const isGuard = (test: ASTNode): boolean => {
     const tested = findTestedField(test);
@@ -117,18 +117,18 @@ function findPresenceTests(node: unknown): readonly ASTNode[] {
 
 /**
  * Returns a function that names a field that the expression needs and that is missing from a message. With
- * `isInAnyBranch`, this includes fields that only one branch of `&&`, `||` or `?:` needs.
+ * `includesBranches`, this includes fields that only one branch of `&&`, `||` or `?:` needs.
  */
 export function toMissingFieldFinder(
   ast: ASTNode,
   roots: readonly string[],
-  isInAnyBranch: boolean,
+  includesBranches: boolean,
   unknownIf: UnknownIf,
 ): RuleValue<string | undefined> {
-  const readPaths = findPaths(ast, roots, isInAnyBranch);
+  const readPaths = findPaths(ast, roots, includesBranches);
   // At the level `failing`, `null` normally counts as a value. The exception is a condition such as `x != null &&
   // int(x) > 1`, whose comparison with `null` shows that the rest of it needs a real value.
-  const guardsNull = isInAnyBranch && readPaths.some((path) => path.takesNull === true);
+  const guardsNull = includesBranches && readPaths.some((path) => path.takesNull === true);
   const paths = unknownIf === 'failing' && !guardsNull ? allowNull(readPaths) : readPaths;
   return (message) => {
     for (const path of paths) if (isPathMissing(path, message)) return pathToString(path);
@@ -140,7 +140,7 @@ export function toMissingFieldFinder(
  * Returns a test of whether a device report has a property that the expression reads from `previous`, the variable that
  * has an earlier report. If the expression only tests for the presence of properties, every report passes.
  */
-export function toServesAsPrevious(ast: ASTNode): RuleValue<boolean> {
+export function toPreviousPropertyTest(ast: ASTNode): RuleValue<boolean> {
   const paths = findPaths(ast, ['previous'], true).filter(({ names }) => names[1] === 'properties');
   const pathsInReport = Array.from(dropParents(paths), (path) => ({ ...path, names: path.names.with(0, 'value') }));
   return (report) => pathsInReport.some((path) => !isPathMissing(path, report));
@@ -177,11 +177,11 @@ export function noteMissingFields(run: RuleValue, ast: ASTNode): RuleValue {
 }
 
 /**
- * True if the missing field can explain the error message `why`. An expression may tolerate a missing field and fail
+ * True if the missing field can explain the error message `errorMessage`. An expression may tolerate a missing field and fail
  * for another reason.
  */
-function mayCause({ names }: Path, why: string): boolean {
-  return /\bnull\b/.test(why) || names.some((name) => why.endsWith(`No such key: ${name}`));
+function mayCause({ names }: Path, errorMessage: string): boolean {
+  return /\bnull\b/.test(errorMessage) || names.some((name) => errorMessage.endsWith(`No such key: ${name}`));
 }
 
 /**
@@ -202,11 +202,11 @@ function pathToString({ names, valuePath }: Path): string {
  * Compiles a node by splitting it at its logical operators. Each remaining operand is unknown if a field that it needs
  * is missing.
  */
-function compilePart(node: ASTNode, condition: ParsedCondition): PartialCondition {
-  const compile = (part: ASTNode): PartialCondition => compilePart(part, condition);
+function compileThreeValued(node: ASTNode, condition: ParsedCondition): PartialCondition {
+  const compile = (part: ASTNode): PartialCondition => compileThreeValued(part, condition);
   const { op, args } = node;
-  if (op === '||') return logic(true, compile(args[0]), compile(args[1]));
-  if (op === '&&') return logic(false, compile(args[0]), compile(args[1]));
+  if (op === '||') return threeValuedLogic(true, compile(args[0]), compile(args[1]));
+  if (op === '&&') return threeValuedLogic(false, compile(args[0]), compile(args[1]));
   if (op === '!_') return choose(compile(args), no, yes);
   if (op === '?:') return choose(compile(args[0]), compile(args[1]), compile(args[2]));
   const paths = findPaths(node, condition.roots, false);
@@ -264,7 +264,7 @@ function choose(test: PartialCondition, whenTrue: PartialCondition, whenFalse: P
  * Three-valued `||` (`decisive` is true) or `&&` (false). As in CEL, an operand that decides the result overrides an
  * error of the other one.
  */
-function logic(decisive: boolean, left: PartialCondition, right: PartialCondition): PartialCondition {
+function threeValuedLogic(decisive: boolean, left: PartialCondition, right: PartialCondition): PartialCondition {
   return (message) => {
     let first: boolean | undefined;
     try {
@@ -319,18 +319,18 @@ function findComparedWithNull({ op, args }: ASTNode): Path | undefined {
 
 /**
  * Lists the fields that an expression reads from the variables in `roots`, or from any variable if `roots` is
- * undefined. With `isInAnyBranch`, this includes fields that only one branch of `&&`, `||` or `?:` needs.
+ * undefined. With `includesBranches`, this includes fields that only one branch of `&&`, `||` or `?:` needs.
  */
-function findPaths(root: ASTNode, roots: readonly string[] | undefined, isInAnyBranch: boolean): readonly Path[] {
+function findPaths(root: ASTNode, roots: readonly string[] | undefined, includesBranches: boolean): readonly Path[] {
   const paths: Path[] = [];
   // A bare variable or `valueAt` may evaluate to `null`, so it only counts as missing where an operator rejects `null`.
-  const visit = (node: unknown, refusesNull = false): void => {
-    if (Array.isArray(node)) for (const part of node) visit(part, refusesNull);
+  const visit = (node: unknown, failsOnNull = false): void => {
+    if (Array.isArray(node)) for (const part of node) visit(part, failsOnNull);
     if (!isNode(node)) return;
     const [path, compared] = [toPath(node), findComparedWithNull(node)];
     if (compared !== undefined) paths.push({ ...compared, takesNull: true });
-    else if (path === undefined) visit(findEvaluatedOperands(node, isInAnyBranch), numericOperators.has(node.op));
-    else if (refusesNull) paths.push({ ...path, refusesNull });
+    else if (path === undefined) visit(findEvaluatedOperands(node, includesBranches), numericOperators.has(node.op));
+    else if (failsOnNull) paths.push({ ...path, refusesNull: failsOnNull });
     else if (path.names.length > 1 && path.valuePath === undefined) paths.push(path);
   };
   visit(root);
@@ -338,9 +338,9 @@ function findPaths(root: ASTNode, roots: readonly string[] | undefined, isInAnyB
 }
 
 /** Returns the operands of a node in which to look for fields. `has(x.y)` needs only `x`. */
-function findEvaluatedOperands({ op, args }: ASTNode, isInAnyBranch: boolean): unknown {
-  if (op === '&&' || op === '||') return isInAnyBranch ? args : [];
-  if (op === '?:') return isInAnyBranch ? args : args[0];
+function findEvaluatedOperands({ op, args }: ASTNode, includesBranches: boolean): unknown {
+  if (op === '&&' || op === '||') return includesBranches ? args : [];
+  if (op === '?:') return includesBranches ? args : args[0];
   if (op === 'call' && args[0] === 'has') return args[1][0]?.op === '.' ? args[1][0].args[0] : [];
   // Of a method call, only the receiver counts. The method may be a macro such as `exists`, whose arguments may never
   // run.
@@ -381,9 +381,9 @@ function isAnyPathMissing(paths: readonly Path[], message: RuleMessage): boolean
   return false;
 }
 
-/** `null`, such as from a broken sensor, counts as missing unless `takesNull` is set. */
-function isMissing(value: unknown, takesNull: boolean): boolean {
-  return value === undefined || (value === null && !takesNull);
+/** `null`, such as from a broken sensor, counts as missing unless `nullIsValue` is set. */
+function isMissing(value: unknown, nullIsValue: boolean): boolean {
+  return value === undefined || (value === null && !nullIsValue);
 }
 
 /**

@@ -23,7 +23,7 @@ type Run = (context: Record<string, unknown>) => unknown;
  * searched for them after an error. If it has any, the evaluation is retried once with converted copies. The search
  * visits every value, so `payForSearch` is called first to charge for that work.
  */
-export function runInLibrary(
+export function runInCelJs(
   text: string,
   run: Run,
   clock: WallClock,
@@ -47,23 +47,23 @@ export function runInLibrary(
 }
 
 /**
- * Like `runInLibrary`, but limits the work with `meter`, to which `run` MUST charge its steps. It is for rules that
+ * Like `runInCelJs`, but limits the work with `meter`, to which `run` MUST charge its steps. It is for rules that
  * belong to no tenant. If the steps run out, and the rule's scheduler allows a second attempt, this happens:
  * 1. `meter.toError` stores the callback `finish`, and the function throws.
  * 2. The scheduler runs `finish`, which evaluates the expression again in slices.
- * 3. The scheduler handles the same message again, with the result in `meter.known`. The function returns that result
+ * 3. The scheduler handles the same message again, with the result in `meter.finishedResults`. The function returns that result
  *    without evaluating anything.
  */
 export function runCounted(expression: SlicedExpression, run: Run, clock: WallClock, meter: WorkMeter): RuleValue {
   const { text } = expression;
-  const evaluate = runInLibrary(
+  const evaluate = runInCelJs(
     text,
     (context) => payForResult(run(context), meter),
     clock,
     (message) => meter.pay(countSearch(message, meter.capacity)),
   );
   return (message) => {
-    const cachedResult = meter.known?.get(expression);
+    const cachedResult = meter.finishedResults?.get(expression);
     if (cachedResult !== undefined) return cachedResult();
     meter.begin();
     try {
@@ -78,7 +78,7 @@ export function runCounted(expression: SlicedExpression, run: Run, clock: WallCl
   };
 }
 
-/** Computes the same result as `runInLibrary`, in time slices and without limits. */
+/** Computes the same result as `runInCelJs`, in time slices and without limits. */
 export function runWithPauses(
   expression: Omit<SlicedExpression, 'meter'>,
   message: RuleMessage,
@@ -109,7 +109,7 @@ function* finishInSlices(
   }
 }
 
-/** The counterpart of `runInLibrary` for a sliced evaluation. */
+/** The counterpart of `runInCelJs` for a sliced evaluation. */
 function* runInSlices(
   { text, meter }: SlicedExpression,
   evaluation: SlicedEvaluation,
@@ -127,7 +127,7 @@ function* runInSlices(
     return yield* evaluate(message);
   } catch (error) {
     yield;
-    // Search for unreadable values and retry, as `runInLibrary` does. There is no retry if the evaluation has failed at
+    // Search for unreadable values and retry, as `runInCelJs` does. There is no retry if the evaluation has failed at
     // a limit. If the search itself needs more steps than are allowed without a pause, a hard limit (`isHard`) prevents
     // it, and a soft limit only causes a warning.
     const isSearchTooLong =

@@ -60,8 +60,8 @@ interface LoopContext {
 /** Progress of a loop, saved across slices. */
 interface LoopState {
   readonly items: readonly unknown[];
-  at: number;
-  sum: unknown;
+  index: number;
+  accumulator: unknown;
   firstError: Error | undefined;
 }
 
@@ -86,7 +86,7 @@ type SavedNode = { readonly outcome: unknown } | { readonly startBytes: number }
  * root. On the way down to the node where it paused, finished operands return their saved outcomes, and loops continue
  * at their current item. No work is therefore done twice.
  *
- * `halt` is also thrown when a limit on steps or memory is exceeded. `#refusal` is then set, and no further slice runs.
+ * `halt` is also thrown when a limit on steps or memory is exceeded. `#limitError` is then set, and no further slice runs.
  */
 export class SlicedEvaluation implements StepCounter {
   readonly #expression: SlicedExpression;
@@ -103,7 +103,7 @@ export class SlicedEvaluation implements StepCounter {
   readonly #savedNodes = new Map<ASTNode, SavedNode>();
   /** Progress of the loops that have started and not finished. */
   readonly #loops = new Map<Loop, LoopState>();
-  #refusal: ClusterError | undefined;
+  #limitError: ClusterError | undefined;
   /** Steps used by all slices so far. */
   #usedSteps = 0;
   /** The value of `#usedSteps` above which this slice ends. Undefined until the slice reaches its first new node. */
@@ -124,13 +124,13 @@ export class SlicedEvaluation implements StepCounter {
 
   /** The limit error that ended the evaluation. If it is set, any other error is only a consequence of it. */
   get refusal(): ClusterError | undefined {
-    return this.#refusal;
+    return this.#limitError;
   }
 
   pay(steps: number): void {
     if (steps > this.capacity) {
       const { meter } = this.#expression;
-      if (meter.isHard) this.#refuse(`more than ${this.capacity} steps for one function, operator or result`);
+      if (meter.isHard) this.#failAtLimit(`more than ${this.capacity} steps for one function, operator or result`);
       meter.warn?.();
     }
     this.#usedSteps += steps;
@@ -163,7 +163,7 @@ export class SlicedEvaluation implements StepCounter {
       try {
         return parsed(context);
       } catch (error) {
-        if (error !== halt || this.#refusal !== undefined) throw error;
+        if (error !== halt || this.#limitError !== undefined) throw error;
         const finished = this.#finishedNodes.slice(0, this.#finishedCount);
         for (const [at, node] of finished.entries()) this.#savedNodes.set(node, { outcome: this.#outcomes[at] });
         // A slice only starts new work once all saved nodes have been resumed. The root would never be, because it
@@ -172,7 +172,7 @@ export class SlicedEvaluation implements StepCounter {
       } finally {
         this.#finishedCount = 0;
       }
-      if (this.#usedSteps > totalMax) this.#refuse(`more than ${totalMax} steps`);
+      if (this.#usedSteps > totalMax) this.#failAtLimit(`more than ${totalMax} steps`);
       yield;
     }
   }
@@ -255,7 +255,9 @@ export class SlicedEvaluation implements StepCounter {
       const length = typeof value === 'string' ? 2 * value.length : value instanceof Uint8Array ? value.length : 0;
       this.#bytes += 32 + Math.max(length, typeof value === 'string' ? 0 : this.#lastCost * 4);
     }
-    if (this.#bytes > this.#bytesMax) this.#refuse(`more than ${this.#bytesMax} bytes of memory`, 'the heap limit');
+    if (this.#bytes > this.#bytesMax) {
+      this.#failAtLimit(`more than ${this.#bytesMax} bytes of memory`, 'the heap limit');
+    }
   }
 
   /**
@@ -269,7 +271,7 @@ export class SlicedEvaluation implements StepCounter {
         // Let cel-js throw its own error for a value that is not a collection.
         if (typeof collection !== 'object' || collection === null) return handle(collection, loop, third, outer);
         context.accuValue = evaluateNode(evaluator, loop.init, context);
-        state = { items: this.#toItems(collection), at: 0, sum: context.accuValue, firstError: undefined };
+        state = { items: this.#toItems(collection), index: 0, accumulator: context.accuValue, firstError: undefined };
         this.#loops.set(loop, state);
       }
       try {
@@ -280,18 +282,18 @@ export class SlicedEvaluation implements StepCounter {
       }
       this.#loops.delete(loop);
       // In macros such as `all` and `exists`, the error of an item only counts if no other item has decided the result.
-      if (state.firstError !== undefined && loop.condition?.(state.sum) === true) throw state.firstError;
-      return loop.result(state.sum);
+      if (state.firstError !== undefined && loop.condition?.(state.accumulator) === true) throw state.firstError;
+      return loop.result(state.accumulator);
     };
   }
 
   #iterate(evaluator: Evaluator, loop: Loop, state: LoopState, context: LoopContext): void {
     const stackHeight = this.#finishedCount;
-    for (; state.at < state.items.length && loop.condition?.(state.sum) !== false; state.at += 1) {
-      context.setIterValue(state.items[state.at], evaluator);
+    for (; state.index < state.items.length && loop.condition?.(state.accumulator) !== false; state.index += 1) {
+      context.setIterValue(state.items[state.index], evaluator);
       const sum = loop.errorsAreFatal ? evaluator.run(loop.step, context) : evaluator.tryEval(loop.step, context);
       if (sum instanceof Error) state.firstError ??= sum;
-      else state.sum = sum;
+      else state.accumulator = sum;
       this.#finishedCount = stackHeight;
     }
   }
@@ -323,8 +325,8 @@ export class SlicedEvaluation implements StepCounter {
     };
   }
 
-  #refuse(needs: string, limit?: string): never {
-    this.#refusal ??= toTooLarge(this.#expression.text, needs, limit);
+  #failAtLimit(needs: string, limit?: string): never {
+    this.#limitError ??= toTooLarge(this.#expression.text, needs, limit);
     throw halt;
   }
 }

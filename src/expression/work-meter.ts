@@ -15,7 +15,7 @@ export interface StepCounter {
 
 /** An evaluation that ran out of steps, and can be run again in slices. */
 export interface UnfinishedEvaluation {
-  /** Identifies the expression. It is the key of the result in `KnownResults`. */
+  /** Identifies the expression. It is the key of the result in `FinishedResults`. */
   readonly expression: object;
   /**
    * Evaluates the expression again in slices, and runs `prepare` on its value. The resulting function returns the value
@@ -25,7 +25,7 @@ export interface UnfinishedEvaluation {
 }
 
 /** Results of `UnfinishedEvaluation.finish`, by expression. */
-export type KnownResults = ReadonlyMap<object, () => unknown>;
+export type FinishedResults = ReadonlyMap<object, () => unknown>;
 
 /**
  * The default of `stepsMax` if `expressionStepsMax` is not set. More work than this without a pause only causes a
@@ -42,10 +42,10 @@ export const halt = new ClusterError('too-large', 'the expression goes on in sli
  *
  * A *span* is the work to which one limit applies. There are three kinds:
  * - `one` (the default): a single evaluation, which may use `stepsMax`.
- * - `shared`, from `open` to `close`: all evaluations together may use `stepsMax`.
+ * - `shared`, from `openShared` to `close`: all evaluations together may use `stepsMax`.
  * - `repeatable`, from `openRepeatable` to `close`: work that the rule scheduler can start again, such as handling one
  *   message. All evaluations share the given steps. The one that runs out throws `halt`. The scheduler finishes that
- *   evaluation in slices, and then repeats the work, which finds the result in `known`.
+ *   evaluation in slices, and then repeats the work, which finds the result in `finishedResults`.
  *
  * A span is synchronous, so spans never overlap, and all code that runs the rule can use the same meter.
  */
@@ -57,14 +57,14 @@ export class WorkMeter implements StepCounter {
   /** Called when a soft limit is exceeded. Set by the runner of the rule. */
   warn: (() => void) | undefined = undefined;
   /** Steps used in the current span. */
-  used = 0;
+  usedSteps = 0;
   /** The first evaluation that ran out of steps since `openRepeatable`. */
   unfinished: UnfinishedEvaluation | undefined = undefined;
   /** Results from earlier attempts at the repeatable work. Their expressions are not evaluated again. */
-  known: KnownResults | undefined = undefined;
+  finishedResults: FinishedResults | undefined = undefined;
   /** Steps allowed in the current span. `Infinity` after a soft limit was exceeded. */
   #limit: number;
-  #span: 'one' | 'shared' | 'repeatable' = 'one';
+  #spanKind: 'one' | 'shared' | 'repeatable' = 'one';
 
   constructor(stepsMax?: number) {
     this.stepsMax = stepsMax ?? warningStepsMax;
@@ -73,23 +73,23 @@ export class WorkMeter implements StepCounter {
   }
 
   get capacity(): number {
-    return Math.min(this.#limit - this.used, this.stepsMax);
+    return Math.min(this.#limit - this.usedSteps, this.stepsMax);
   }
 
   /** True once the limit is exceeded. CEL can catch an error, so every later step throws again. */
   get isOver(): boolean {
-    return this.used > this.#limit;
+    return this.usedSteps > this.#limit;
   }
 
   pay(steps: number): void {
-    if ((this.used += steps) <= this.#limit) return;
-    if (this.isHard || this.#span === 'repeatable') throw halt;
+    if ((this.usedSteps += steps) <= this.#limit) return;
+    if (this.isHard || this.#spanKind === 'repeatable') throw halt;
     this.#limit = Infinity;
     this.warn?.();
   }
 
   /** Begins a `shared` span, for work that can neither pause nor be repeated. */
-  open(): void {
+  openShared(): void {
     this.#reset('shared', this.stepsMax);
   }
 
@@ -97,21 +97,21 @@ export class WorkMeter implements StepCounter {
    * Begins work that can be interrupted and repeated. If an evaluation runs out of steps, the caller finishes
    * `unfinished` in slices, and passes its result as the second argument of the next attempt.
    */
-  openRepeatable(steps: number, known: KnownResults | undefined): void {
+  openRepeatable(steps: number, finishedResults: FinishedResults | undefined): void {
     this.#reset('repeatable', Math.min(steps, this.stepsMax));
-    this.known = known;
+    this.finishedResults = finishedResults;
   }
 
-  /** Ends the span, and returns the steps used since `open`. Idempotent. */
+  /** Ends the span, and returns the steps used since `openShared`. Idempotent. */
   close(): number {
-    const steps = this.#span === 'one' ? 0 : Math.min(this.used, this.#limit);
+    const steps = this.#spanKind === 'one' ? 0 : Math.min(this.usedSteps, this.#limit);
     this.#reset('one', this.stepsMax);
     return steps;
   }
 
   /** Begins an evaluation. */
   begin(): void {
-    if (this.#span === 'one') this.#reset('one', this.stepsMax);
+    if (this.#spanKind === 'one') this.#reset('one', this.stepsMax);
   }
 
   /**
@@ -119,17 +119,17 @@ export class WorkMeter implements StepCounter {
    * `halt`.
    */
   toError(text: string, unfinished: UnfinishedEvaluation): ClusterError {
-    if (this.#span !== 'repeatable') return toTooLarge(text, `more than ${this.stepsMax} steps without a pause`);
+    if (this.#spanKind !== 'repeatable') return toTooLarge(text, `more than ${this.stepsMax} steps without a pause`);
     this.unfinished ??= unfinished;
     return halt;
   }
 
   #reset(span: 'one' | 'shared' | 'repeatable', limit: number): void {
-    this.#span = span;
+    this.#spanKind = span;
     this.#limit = limit;
-    this.used = 0;
+    this.usedSteps = 0;
     this.unfinished = undefined;
-    this.known = undefined;
+    this.finishedResults = undefined;
   }
 }
 

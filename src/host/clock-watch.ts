@@ -6,7 +6,7 @@ import { after, type Clock } from '../base/clock.js';
 import { bytesToText, textToBytes } from '../base/text.js';
 import { Alarm } from '../base/time/alarm.js';
 import { clockChecks, majorityMs, readMachineMs } from '../base/time/cautious-time.js';
-import { ClockCheck, type ClockError, farJumpMs, lagMsMax, probationMs } from '../base/time/clock-check.js';
+import { ClockCheck, type ClockError, farJumpMs, timestampSkewMsMax, probationMs } from '../base/time/clock-check.js';
 import { nextOnGrid } from '../base/time/grid.js';
 import { clockMetrics } from './clock-metrics.js';
 import { type Concern, healthOf } from './node-health.js';
@@ -51,7 +51,7 @@ export class ClockWatch {
    * What was last written to disk: the system time, and by how much it was ahead of the time that `ClockCheck` trusted
    * (its uncertainty).
    */
-  #stored: { readonly wallMs: number; readonly doubtMs: number } | undefined;
+  #stored: { readonly wallMs: number; readonly uncertaintyMs: number } | undefined;
   /** Kind of the clock error at the last `#report`, so that only changes are logged. */
   #reportedKind: ClockError['kind'] | undefined;
   #isStopped = false;
@@ -151,13 +151,13 @@ export class ClockWatch {
     if (this.#parts.isTimeFake?.() === true) return;
     const { wallMs, believedMs, nextMs, servedMs } = this.#check.savedState;
     const uncertaintyMs = wallMs - believedMs;
-    const stored = this.#stored ?? { wallMs: -Infinity, doubtMs: uncertaintyMs };
+    const stored = this.#stored ?? { wallMs: -Infinity, uncertaintyMs: uncertaintyMs };
     // `probationMs` is one hour.
     const isRecent = Math.abs(wallMs - stored.wallMs) < (uncertaintyMs === 0 ? probationMs : pollIntervalMs);
-    if (isRecent && Math.abs(uncertaintyMs - stored.doubtMs) < retryMs && !isShutdown) return;
+    if (isRecent && Math.abs(uncertaintyMs - stored.uncertaintyMs) < retryMs && !isShutdown) return;
     try {
       this.#host.storage?.state.table(clockTable).put('times', timesToBytes([wallMs, believedMs, nextMs, servedMs]));
-      this.#stored = { wallMs, doubtMs: uncertaintyMs };
+      this.#stored = { wallMs, uncertaintyMs: uncertaintyMs };
     } catch (error) {
       // The storage reports its own errors. An older stored time only makes the next start more cautious.
       this.#parts.logger.debug('the time was not stored', { error });
@@ -169,13 +169,15 @@ export class ClockWatch {
    * reported. A clock that is ahead is not reported if there is a harmless explanation.
    */
   #findClockError(): ClockError | undefined {
-    const { fault } = this.#check;
-    if (fault === undefined || fault.aheadMs < 0) return fault;
+    const { fault: clockError } = this.#check;
+    if (clockError === undefined || clockError.aheadMs < 0) return clockError;
     // The time advanced while the node was off, by up to 90 days. The machine was probably just switched off.
-    if (fault.kind === 'downtime' && fault.aheadMs <= farJumpMs) return undefined;
+    if (clockError.kind === 'downtime' && clockError.aheadMs <= farJumpMs) return undefined;
     // The time jumped by up to a day while the node ran, and there is no other machine to compare with. The machine was
     // probably suspended.
-    return fault.kind === 'jumped' && fault.aheadMs <= lagMsMax && this.#chooseLinks().length === 0 ? undefined : fault;
+    return clockError.kind === 'jumped' && clockError.aheadMs <= timestampSkewMsMax && this.#chooseLinks().length === 0
+      ? undefined
+      : clockError;
   }
 
   #findWarnings(): readonly Concern[] {
@@ -210,17 +212,19 @@ function describeClockError({ kind, aheadMs }: ClockError): string {
  * Describes the consequences of a wrong clock. Three times are involved:
  * - `readMachineMs` is the raw system time.
  * - `wallMs` is the time that the node uses for timestamps. It equals the system time, unless that is wrong by more
- *   than a day (`lagMsMax`) and the node has replaced it.
+ *   than a day (`timestampSkewMsMax`) and the node has replaced it.
  * - `majorityMs` is the time on which most machines agree.
  */
 function describeEffects({ kind, aheadMs }: ClockError, clock: Clock): string {
   const wallMs = clock.wallMs();
-  if (readMachineMs(clock) - wallMs > lagMsMax) {
+  if (readMachineMs(clock) - wallMs > timestampSkewMsMax) {
     const effect = 'The node stamps, plans and deletes by the earlier time';
     return kind === 'outvoted' ? effect : `${effect} for now. If this clock is right, restart the node`;
   }
   const deletions = 'Old data is deleted later, and the disk can fill';
-  if (wallMs - readMachineMs(clock) > lagMsMax) return `The node stamps and plans by the later time. ${deletions}`;
+  if (wallMs - readMachineMs(clock) > timestampSkewMsMax) {
+    return `The node stamps and plans by the later time. ${deletions}`;
+  }
   if (aheadMs < 0) return `${deletions}. What the node stamps with its own time can expire too soon`;
   const stamps =
     'What it stamps is dated ahead: such readings are missing from queries up to now, and such tokens, messages and planned work end or run late';

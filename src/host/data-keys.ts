@@ -12,15 +12,15 @@ export interface DataKeysDeps {
   readonly cipher: Cipher;
   readonly logger: Logger;
   /** Raises the warnings that `scalebus status` shows. */
-  readonly concerns: Pick<NodeHealth, 'raise'>;
+  readonly health: Pick<NodeHealth, 'raise'>;
 }
 
 /** A feature that stores secrets. */
 export interface SecretHolder {
   /** Resolves with true if all secrets that this feature is responsible for are encrypted with this key. */
-  isConverted(key: string): Promise<boolean>;
+  isConverted(keyId: string): Promise<boolean>;
   /** Encrypts the remaining secrets with this key. Resolves with true if anything was written. */
-  convert(key: string): Promise<boolean>;
+  convert(keyId: string): Promise<boolean>;
 }
 
 /** The cluster-wide decision on which data key a node uses. */
@@ -31,7 +31,7 @@ export interface KeyChoice {
    */
   keyToWrite(): string | undefined;
   /** Called when a value encrypted with this key is seen. From then on, nothing may be stored as plain text. */
-  onUsed(key: string): void;
+  onUsed(keyId: string): void;
 }
 
 /**
@@ -52,9 +52,9 @@ export class DataKeys {
   /** Notified by a `SecretHolder` when it receives a value that is not encrypted with the first key. */
   readonly oldValueListeners: Listeners<void> = new Listeners();
   /** Undefined on a node without a data key. */
-  choice: KeyChoice | undefined;
+  keyChoice: KeyChoice | undefined;
   /** True if the node started with a data key to which it has not finished converting its secrets. */
-  isNew = false;
+  isConversionPending = false;
   readonly #deps: DataKeysDeps;
   readonly #keys = new Map<string, Uint8Array>();
   readonly #reportedMissingIds = new Set<string>();
@@ -87,28 +87,28 @@ export class DataKeys {
    * Encrypts with one of `ids`, and returns `ID:BASE64`. `owner` names what the secret belongs to, such as a resource.
    * It is authenticated, so the result can be decrypted only with the same `owner`.
    */
-  seal(key: string, text: string, owner: string): string {
-    const sealed = this.#deps.cipher.seal(this.#getKey(key), textToBytes(text), textToBytes(owner));
-    this.choice?.onUsed(key);
-    return `${key}:${bytesToBase64(sealed)}`;
+  seal(keyId: string, text: string, owner: string): string {
+    const sealed = this.#deps.cipher.seal(this.#getKey(keyId), textToBytes(text), textToBytes(owner));
+    this.keyChoice?.onUsed(keyId);
+    return `${keyId}:${bytesToBase64(sealed)}`;
   }
 
   /**
    * Decrypts a value. Throws `incompatible` if this node does not have the key, and `damaged` if the value is corrupt.
    */
   open(sealed: string, owner: string): string {
-    const key = keyOfSealed(sealed);
+    const keyId = keyIdOfSealed(sealed);
     // The ciphertext follows the 8 characters of the key id and the colon.
-    const plain = this.#deps.cipher.open(this.#getKey(key), base64ToBytes(sealed.slice(9)), textToBytes(owner));
+    const plain = this.#deps.cipher.open(this.#getKey(keyId), base64ToBytes(sealed.slice(9)), textToBytes(owner));
     if (plain === undefined) throw new ClusterError('damaged', `the encrypted value of ${owner} is damaged`);
-    this.choice?.onUsed(key);
+    this.keyChoice?.onUsed(keyId);
     return bytesToText(plain);
   }
 
   #getKey(id: string): Uint8Array {
     const key = this.#keys.get(id);
     if (key !== undefined) return key;
-    const { nodeName, logger, concerns } = this.#deps;
+    const { nodeName, logger, health: concerns } = this.#deps;
     const availableKeys = this.ids.length === 0 ? 'has no data key' : `has only ${this.ids.join(', ')}`;
     const message = `secrets are encrypted with the data key ${id}, and node ${nodeName} ${availableKeys}`;
     const remedy = 'start it with that key as dataKey (SCALEBUS_DATA_KEY), or among earlierDataKeys';
@@ -128,6 +128,6 @@ export class DataKeys {
 }
 
 /** Returns the id of the key with which a value was encrypted. */
-export function keyOfSealed(sealed: string): string {
+export function keyIdOfSealed(sealed: string): string {
   return sealed.slice(0, 8);
 }

@@ -42,12 +42,14 @@ export interface Absence {
 }
 
 /** This node's current view of the resources. */
-export interface OwnerSource {
+export interface ResourceView {
   /** False for the resources of a tenant that is being removed. */
   exists(id: string): boolean;
-  gracesOf(id: string): readonly GracePeriod[];
-  /** Returns the last rollback that changed the resource. It was committed as `revision`, and went back to `to`. */
-  findRollback(id: string): { readonly revision: number; readonly atMs: number; readonly to: number } | undefined;
+  gracePeriodsOf(id: string): readonly GracePeriod[];
+  /** Returns the last rollback that changed the resource. It was committed as `revision`, and went back to `restoredRevision`. */
+  findRollback(
+    id: string,
+  ): { readonly revision: number; readonly atMs: number; readonly restoredRevision: number } | undefined;
   /** Returns the periods in which the resource did not exist, oldest first. */
   listAbsences(id: string): readonly Absence[];
   /**
@@ -57,28 +59,28 @@ export interface OwnerSource {
 }
 
 /**
- * Tells the code that stores data whether it may delete the data of a resource. The information comes from `source`,
+ * Tells the code that stores data whether it may delete the data of a resource. The information comes from `resources`,
  * which is set only once the resources are loaded. This class also gives safe results without it, because stored data
  * is opened before that, and some nodes have no resources at all.
  */
 export class DataOwners {
-  source: OwnerSource | undefined;
+  resources: ResourceView | undefined;
   readonly isDiskLow: () => boolean;
   readonly #clock: Clock;
   /**
-   * Until `source` is set, the grace periods are unknown, so all data is retained, but only until this monotonic time.
+   * Until `resources` is set, the grace periods are unknown, so all data is retained, but only until this monotonic time.
    * It is `-Infinity` if the node had stored no resources, because there is then nothing to protect.
    */
-  readonly #unknownUntilMs: number;
+  readonly #retainAllUntilMs: number;
 
   constructor(clock: Clock, hadResources: boolean, isDiskLow: () => boolean) {
     this.#clock = clock;
-    this.#unknownUntilMs = hadResources ? clock.now() + graceMs : -Infinity;
+    this.#retainAllUntilMs = hadResources ? clock.now() + graceMs : -Infinity;
     this.isDiskLow = isDiskLow;
   }
 
   exists(id: string): boolean {
-    return this.source?.exists(id) === true;
+    return this.resources?.exists(id) === true;
   }
 
   /**
@@ -86,13 +88,13 @@ export class DataOwners {
    * have been deleted. If the registry does not respond, the local replica decides.
    */
   async stillExists(id: string): Promise<boolean> {
-    if (this.exists(id)) await Promise.allSettled([this.source?.catchUp()]);
+    if (this.exists(id)) await Promise.allSettled([this.resources?.catchUp()]);
     return this.exists(id);
   }
 
   /** Returns the unexpired grace periods of a resource, including the purges. */
-  listGraces(id: string): readonly GracePeriod[] {
-    return this.source?.gracesOf(id).filter(({ untilMs }) => untilMs > cautiousMs(this.#clock)) ?? [];
+  listGracePeriods(id: string): readonly GracePeriod[] {
+    return this.resources?.gracePeriodsOf(id).filter(({ untilMs }) => untilMs > cautiousMs(this.#clock)) ?? [];
   }
 
   /**
@@ -103,11 +105,11 @@ export class DataOwners {
    * retained. `medium` is where the data is stored: low disk space cancels the grace periods only for data on that
    * disk.
    */
-  findEarlierLimits(ids: readonly string[], medium: 'disk' | 'database' = 'disk'): RetentionLimits | undefined {
+  findLimitsDuringGrace(ids: readonly string[], medium: 'disk' | 'database' = 'disk'): RetentionLimits | undefined {
     if (ids.length === 0 || (medium === 'disk' && this.isDiskLow())) return undefined;
-    if (this.source === undefined) return this.#clock.now() < this.#unknownUntilMs ? {} : undefined;
+    if (this.resources === undefined) return this.#clock.now() < this.#retainAllUntilMs ? {} : undefined;
     const earlierLimits = ids
-      .flatMap((id) => this.listGraces(id))
+      .flatMap((id) => this.listGracePeriods(id))
       // Skip the purges, which retain nothing.
       .flatMap(({ limits }) => (limits === undefined ? [] : [limits]));
     if (earlierLimits[0] === undefined) return undefined;
@@ -121,7 +123,7 @@ export class DataOwners {
    * or while disk space is low.
    */
   listRetainedRevisions(id: string): readonly number[] {
-    return this.listGraces(id).flatMap(({ limits, revision }) =>
+    return this.listGracePeriods(id).flatMap(({ limits, revision }) =>
       limits === undefined || this.isDiskLow() ? [] : revision,
     );
   }
@@ -132,14 +134,16 @@ export class DataOwners {
    */
   isGone(id: string): boolean {
     return (
-      !this.exists(id) && (this.source?.gracesOf(id).length ?? 0) > 0 && this.listRetainedRevisions(id).length === 0
+      !this.exists(id) &&
+      (this.resources?.gracePeriodsOf(id).length ?? 0) > 0 &&
+      this.listRetainedRevisions(id).length === 0
     );
   }
 
   /** True if a rollback has restored the resource to a state before this revision. */
   isUndone(id: string, revision: number): boolean {
-    const rollback = this.source?.findRollback(id);
-    return rollback !== undefined && rollback.to < revision && revision < rollback.revision;
+    const rollback = this.resources?.findRollback(id);
+    return rollback !== undefined && rollback.restoredRevision < revision && revision < rollback.revision;
   }
 }
 

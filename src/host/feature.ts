@@ -10,7 +10,7 @@ import type { ClusterParts } from './cluster-parts.js';
 import type { NodeEnvironment, OpenStorage } from './environment.js';
 import type { HostNode } from './host-node.js';
 import type { DocumentKind, ResourceKind } from './resource-kind.js';
-import type { Entry } from './operations/operation.js';
+import type { FeatureEntry } from './operations/operation.js';
 
 /** The node as a feature sees it. `Options` is the part of the node's validated options that the feature reads. */
 export interface FeatureHost<Options = unknown> extends HostNode {
@@ -102,7 +102,7 @@ export interface ExtensionPoint<Value> {
 /** A feature's contribution to an `ExtensionPoint`. Created by `extend`. */
 export interface Extension<Options> {
   readonly point: string;
-  readonly load: () => Promise<{ readonly extend: (host: FeatureHost<Options>) => unknown }>;
+  readonly load: () => Promise<{ readonly createExtension: (host: FeatureHost<Options>) => unknown }>;
 }
 
 /** A started feature, as returned by its `start`. All shutdown hooks are optional. */
@@ -149,7 +149,7 @@ export interface Feature<Running = RunningFeature, Api = unknown, Options = neve
    */
   readonly documents?: () => Promise<{ readonly documentKinds: Readonly<Record<string, DocumentKind>> }>;
   /** Loads `operations.ts`, for a console and for the command line. */
-  readonly operations?: () => Promise<{ readonly operations: readonly Entry[] }>;
+  readonly operations?: () => Promise<{ readonly operations: readonly FeatureEntry[] }>;
   readonly extensions?: readonly Extension<Options>[];
   /**
    * Runs in `node.start()` before the node exchanges its replicated tables, such as its list of services, with the
@@ -178,7 +178,7 @@ export function defineFeature<Running extends RunningFeature, Api, Options>(
 /** Declares that the module returned by `load` contributes a value to the extension point of an earlier feature. */
 export function extend<Value, Options>(
   point: ExtensionPoint<Value>,
-  load: () => Promise<{ readonly extend: (host: FeatureHost<Options>) => NoInfer<Value> }>,
+  load: () => Promise<{ readonly createExtension: (host: FeatureHost<Options>) => NoInfer<Value> }>,
 ): Extension<Options> {
   return { point: point.name, load: loadOnce(load) };
 }

@@ -9,5 +9,5 @@ export const dataKeysOf: (node: Pick<HostNode, 'parts'>) => DataKeys = perNode('
   const { secrets, cipher, logger } = host.environment;
   const configuredKeys = readField(host.options, 'dataKeys');
   const keys = Array.isArray(configuredKeys) ? configuredKeys.filter((key) => key instanceof Uint8Array) : [];
-  return new DataKeys({ nodeName: host.name, secrets, cipher, logger, concerns: healthOf(host) }, keys);
+  return new DataKeys({ nodeName: host.name, secrets, cipher, logger, health: healthOf(host) }, keys);
 });

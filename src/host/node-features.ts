@@ -83,7 +83,7 @@ export class NodeFeatures<Options> {
       extensions.filter(({ point }) => point === name),
     );
     const modules = await Promise.all(contributions.map(({ load }) => load()));
-    return modules.map(({ extend }) => extend(this.#host));
+    return modules.map(({ createExtension }) => createExtension(this.#host));
   }
 
   /** Says whether a feature of these stages has begun to start. */

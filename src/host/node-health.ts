@@ -89,7 +89,7 @@ export class NodeHealth {
   };
 
   readonly #checks = new Map<() => readonly HealthFinding[], HealthCheck>();
-  /** When `examine` first found each warning of its last result, by subject. */
+  /** When `listAllWarnings` first found each warning of its last result, by subject. */
   #foundAtMs = new Map<string, number>();
   #findWeakPoints: () => readonly WeakPoint[] = () => [];
 
@@ -110,8 +110,8 @@ export class NodeHealth {
   }
 
   /** Returns the raised warnings: the newest 200 of each kind, with `stopped` first. */
-  list(): readonly RaisedConcern[] {
-    return this.#listRaised().map((warning) => toRaised(warning, warning.sinceMs));
+  listRaisedWarnings(): readonly RaisedConcern[] {
+    return this.#listRaisedWithChecks().map((warning) => toRaised(warning, warning.sinceMs));
   }
 
   /**
@@ -124,10 +124,10 @@ export class NodeHealth {
   }
 
   /**
-   * Returns the warnings of `list`, plus the first 200 that the checks find now. Tenant warnings are sorted last, so
+   * Returns the warnings of `listRaisedWarnings`, plus the first 200 that the checks find now. Tenant warnings are sorted last, so
    * that they cannot displace the operator's.
    */
-  examine(): readonly RaisedConcern[] {
+  listAllWarnings(): readonly RaisedConcern[] {
     const nowMs = this.#clock.wallMs();
     const found = this.#runChecks()
       // Omit notices, and the findings about resources (configuration documents) that failed to run, because `scalebus
@@ -137,7 +137,7 @@ export class NodeHealth {
       .slice(0, warningsMax)
       .map((warning) => toRaised(warning, this.#foundAtMs.get(warning.subject) ?? nowMs));
     this.#foundAtMs = new Map(found.map(({ subject, sinceMs }) => [subject, sinceMs]));
-    const all = [...this.list(), ...found];
+    const all = [...this.listRaisedWarnings(), ...found];
     // Sort by kind: `stopped`, `lost`, `at-risk`.
     return Object.keys(this.#raised).flatMap((kind) => all.filter((warning) => warning.kind === kind));
   }
@@ -152,7 +152,7 @@ export class NodeHealth {
 
   /** Everything on this node that fails `status --check`, and the notices. */
   findings(): readonly CheckedFinding[] {
-    return [...this.#listRaised(), ...this.#runChecks()].filter(isForOperator);
+    return [...this.#listRaisedWithChecks(), ...this.#runChecks()].filter(isForOperator);
   }
 
   /** Sets the function that finds this node's single points of failure. It runs only on request. */
@@ -168,8 +168,8 @@ export class NodeHealth {
     return [...all.slice(0, warningsMax), { subject: 'more data', message, remedy: 'mend the others first' }];
   }
 
-  #listRaised(): readonly ActiveWarning[] {
-    return Object.values(this.#raised).flatMap((open) => Array.from(open, ([, warning]) => warning));
+  #listRaisedWithChecks(): readonly ActiveWarning[] {
+    return Object.values(this.#raised).flatMap((raisedOfKind) => Array.from(raisedOfKind, ([, warning]) => warning));
   }
 
   #runChecks(): readonly CheckedFinding[] {

@@ -23,15 +23,15 @@ const lossRemedy = 'raise the limit that the log names, or let the subscribers f
 export const usageOf = perNode('usage', (host): Usage => {
   const { clock, logger, metrics, readHeap, readMemory, watchHeap } = host.environment;
   const log = new LimitedLog(logger, clock);
-  let hasWarning = false;
+  let hasHeapWarning = false;
   const raiseHeapWarning = ({ owner, why }: UsageRefusal): void => {
-    hasWarning = true;
+    hasHeapWarning = true;
     const clear = healthOf(host).raise({ check: 'memory', kind: 'stopped', subject: 'heap', message: why, remedy });
     const check = (): void => {
       // Keep the warning raised, and check again, while the heap is too full to accept this owner's work, or the
       // owner's queues or the device records take too much of it.
-      hasWarning = usage.isShortOfHeap(owner) || usage.hasHeavyQueues(owner) || usage.hasHeavyRecords();
-      if (hasWarning && !host.stopRequested.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
+      hasHeapWarning = usage.isShortOfHeap(owner) || usage.hasHeavyQueues(owner) || usage.hasHeavyRecords();
+      if (hasHeapWarning && !host.stopRequested.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
       else clear();
     };
     check();
@@ -40,7 +40,7 @@ export const usageOf = perNode('usage', (host): Usage => {
     const { limit, why } = refusal;
     accessMetrics.quotaRefusals.in(metrics, { limit }).add();
     log.warn('a client has reached a limit', { reason: why });
-    if (limit === 'heap' && !hasWarning) raiseHeapWarning(refusal);
+    if (limit === 'heap' && !hasHeapWarning) raiseHeapWarning(refusal);
   };
   let lostCount = 0;
   const onLoss = (reason: string): void => {
@@ -55,14 +55,23 @@ export const usageOf = perNode('usage', (host): Usage => {
     });
   };
   // A separate log, so that refusals cannot exhaust the rate limit for these lines.
-  const closedLog = new LimitedLog(logger, clock, 5);
+  const closedConnectionLog = new LimitedLog(logger, clock, 5);
   const onClosed = (owner: string): void => {
     accessMetrics.heapClosed.in(metrics).add();
-    closedLog.warn(closedText, { login: nameOf(owner), remedy });
+    closedConnectionLog.warn(closedText, { login: nameOf(owner), remedy });
     const why = `the node is near its heap limit, and closes connections of ${nameOf(owner)}`;
-    if (!hasWarning) raiseHeapWarning({ owner, limit: 'heap', why });
+    if (!hasHeapWarning) raiseHeapWarning({ owner, limit: 'heap', why });
   };
-  const readStore = (): StateStore['size'] => host.storage?.state.size;
-  const usage = new Usage({ clock, readHeap, readMemory, readStore, watchHeap, onRefusal, onLoss, onClosed });
+  const readStoreSize = (): StateStore['size'] => host.storage?.state.size;
+  const usage = new Usage({
+    clock,
+    readHeap,
+    readMemory,
+    readStore: readStoreSize,
+    watchHeap,
+    onRefusal,
+    onLoss,
+    onClosed,
+  });
   return usage;
 });

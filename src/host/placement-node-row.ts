@@ -11,7 +11,7 @@ const rowVersion = 1;
 export const placementCapability = 'placement';
 
 /** The row that says whether a node takes part. Every node of this release has it. */
-export const nodeRow = 'node';
+export const nodeRowKey = 'node';
 
 /** The value of the row `node`. */
 export function nodeRowValue(isParticipating: boolean): Uint8Array {

@@ -22,9 +22,9 @@ export interface TenantSearch {
   /** True if the search includes this tenant's items, so that a `TenantPart` can skip the others. */
   includes(tenant: string | undefined): boolean;
   /** Reports an item that no other node reports, such as local data. Its `bytes` count toward the tenant's storage. */
-  own(what: string, tenant: string | undefined, remove: RemoveItem, bytes?: number): void;
+  reportLocal(what: string, tenant: string | undefined, remove: RemoveItem, bytes?: number): void;
   /** Reports an item that several nodes report, such as a registry key. Only one of them may pass its `bytes`. */
-  shared(what: string, tenant: string | undefined, remove: RemoveItem, bytes?: number): void;
+  reportShared(what: string, tenant: string | undefined, remove: RemoveItem, bytes?: number): void;
   /**
    * Marks the search as incomplete, with the reason why items may have been missed. The removal of a tenant does not
    * finish before a complete search.

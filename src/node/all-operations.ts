@@ -1,9 +1,9 @@
-import type { Entry } from '../host/operations/operation.js';
+import type { FeatureEntry } from '../host/operations/operation.js';
 import { features } from './features.js';
 import { operations } from './operations.js';
 
 /** The operations and commands of the node and of all features. Only consoles and the command line load them. */
-export async function loadOperations(): Promise<readonly Entry[]> {
+export async function loadOperations(): Promise<readonly FeatureEntry[]> {
   const modules = await Promise.all(features.map(async (feature) => feature.operations?.()));
   return [...operations, ...modules.flatMap((one) => one?.operations ?? [])];
 }

@@ -26,7 +26,7 @@ import {
   partitionsCapability,
 } from '../host/member-traits.js';
 import { relayCapability } from '../cluster/link/relay.js';
-import { nodeRow, nodeRowValue, placementCapability } from '../host/placement-node-row.js';
+import { nodeRowKey, nodeRowValue, placementCapability } from '../host/placement-node-row.js';
 import { traceCapability } from '../cluster/rpc/call-metadata.js';
 import { idempotencyCapability } from '../cluster/rpc/idempotency-key.js';
 import { NodeRpc } from '../cluster/rpc/node-rpc.js';
@@ -111,9 +111,9 @@ export async function startParts(
     const codec = createMsgpackCodec(options, environment.logger);
     const busCodec = chooseBusCodec(codec, options.bus);
     // Rate-limits failed logins, so that keys and passwords cannot be guessed.
-    const guesses = new GuessLimit(environment);
+    const loginLimit = new GuessLimit(environment);
     const accounts = new LinkAccounts(options.access, usage);
-    const linkParts = { membership, guesses, accounts, createEngine, codec: busCodec, ports };
+    const linkParts = { membership, guesses: loginLimit, accounts, createEngine, codec: busCodec, ports };
     const links = createLinks(environment, options, linkParts);
     accept = (connection) => links.accept(connection);
     if (certified !== undefined) links.listen((event) => certified.onLink(event));
@@ -125,20 +125,20 @@ export async function startParts(
     const tables = new SharedTables(shared);
     // The codecs for RSocket clients that are not scalebus nodes.
     const foreignCodecs = [foreignJsonCodec, createPlainMsgpackCodec()];
-    const forClients = { foreignCodecs, accounts, forwardsClients: options.rsocketForwarding };
+    const rsocketClientDeps = { foreignCodecs, accounts, forwardsClients: options.rsocketForwarding };
     const tags = { ...environment.hostTags, ...options.tags };
-    const opened = openTables(tables, membership, options.tags);
+    const featureTables = openTables(tables, membership, options.tags);
     const readHeapLimit = (): number => environment.readHeap?.().limitBytes ?? 0;
     const rpc = new NodeRpc(
-      { ...shared, tables, random: random.fork('rpc'), codec, ...forClients, usage, tags, readHeapLimit },
+      { ...shared, tables, random: random.fork('rpc'), codec, ...rsocketClientDeps, usage, tags, readHeapLimit },
       options.rpc,
       // Passing a list of middleware, even an empty one, turns on the propagation of request contexts.
       options.context || options.middleware.length > 0 ? options.middleware : undefined,
     );
     // `usage.late` limits the handlers that keep running after their caller has gone.
-    const forBus = { exposeStacks: options.exposeStacks, late: usage.late, contexts: rpc.contexts };
+    const busDeps = { exposeStacks: options.exposeStacks, late: usage.lateHandlers, contexts: rpc.contexts };
     const bus = createClusterBus(
-      { ...shared, tables, random: random.fork('bus'), self: links.self, codec: busCodec, ...forBus },
+      { ...shared, tables, random: random.fork('bus'), self: links.self, codec: busCodec, ...busDeps },
       options.bus,
     );
     logBusErrors(bus, logger, metrics);
@@ -150,7 +150,19 @@ export async function startParts(
     await tables.start();
     undo.push(() => tables.stop());
     const buses = createBusViews(bus, rpc);
-    return { ports, certified, address, membership, links, guesses, tables, ...opened, rpc, ...buses, stopTelemetry };
+    return {
+      ports,
+      certified,
+      address,
+      membership,
+      links,
+      guesses: loginLimit,
+      tables,
+      ...featureTables,
+      rpc,
+      ...buses,
+      stopTelemetry,
+    };
   } catch (error) {
     await undo.run();
     throw error;
@@ -230,7 +242,7 @@ function openTables(
   const placementTable = tables.open('placement');
   announceZone(placementTable, tags);
   // Placement assigns replicated state to nodes, and starts later. Announce that this node does not take part yet.
-  placementTable.set(nodeRow, nodeRowValue(false));
+  placementTable.set(nodeRowKey, nodeRowValue(false));
   return { streamTable, registryTable, placementTable, zoneOf: createZoneOf(membership, placementTable, tags) };
 }
 
@@ -271,7 +283,7 @@ function createLinks(
     readonly codec: LaneCodec;
   },
 ): LinkManager {
-  const { membership, guesses, createEngine } = parts;
+  const { membership, guesses: loginLimit, createEngine } = parts;
   const { clock, random, secrets, connections, logger, metrics } = environment;
   const { name, epoch, address } = membership.self;
   const isOwnAddress = advertisesOwnSocket(options.advertise, parts.ports.local, environment.processFacts);
@@ -283,13 +295,13 @@ function createLinks(
       secrets,
       connections,
       membership,
-      guesses,
+      guesses: loginLimit,
       logger,
       metrics,
       unread: environment.unread,
       createEngine,
     },
-    withRing(membership.keyRing, {
+    withKeyRing(membership.keyRing, {
       authenticate: options.authenticate,
       logIn: options.logIn,
       connectAccount: (account, end) => parts.accounts.connect(account, end),
@@ -334,7 +346,7 @@ function certificateCheck(mutual: boolean): CertificateCheck {
 }
 
 /** Makes the links read their keys from the membership's key ring, so that a key rotation applies to both. */
-function withRing(ring: KeyRing | undefined, linkOptions: GivenLinkOptions): LinkOptions {
+function withKeyRing(ring: KeyRing | undefined, linkOptions: GivenLinkOptions): LinkOptions {
   const options = resolveLinkOptions(linkOptions);
   if (ring === undefined) return options;
   return {

@@ -17,8 +17,8 @@ export function raiseCertificateWarnings(
     clearersByNode.get(name)?.();
     clearersByNode.delete(name);
   };
-  // `links.faults` reports failed attempts to connect to other nodes.
-  links.faults.reports.add(({ fault, node, fields }) => {
+  // `links.errorLog` reports failed attempts to connect to other nodes.
+  links.errorLog.reports.add(({ fault, node, fields }) => {
     if (fault !== 'tls-failed' && fault !== 'wrong-certificate') return;
     const status = membership.findMember(node)?.status;
     if ((status !== 'alive' && status !== 'suspect') || links.findLink(node) !== undefined) return;

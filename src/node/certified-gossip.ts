@@ -14,12 +14,12 @@ import type { DatagramHandler, DatagramSocket } from '../io/transport/datagrams.
  * Prefix of the guest name under which a node connects to verify an address. The other side recognizes it by this
  * prefix, and trusts the address that the guest declares.
  */
-const visitorPrefix = `${guestNamePrefix}node-`;
+const verifierNamePrefix = `${guestNamePrefix}node-`;
 /** How long an address stays trusted without a link. */
 const trustMs = 30_000;
 const addressesMax = 4096;
 /** Maximum number of datagrams queued for an address during its verification. The oldest is dropped. */
-const heldMax = 4;
+const queuedDatagramsMax = 4;
 /**
  * Maximum number of concurrent verifications, by the direction of the datagram that caused one. Unauthenticated senders
  * can trigger only the `in` kind.
@@ -66,7 +66,7 @@ export class CertifiedGossip implements DatagramSocket {
     this.#clock = clock;
     this.#logger = environment.logger;
     const self = {
-      name: `${visitorPrefix}${random
+      name: `${verifierNamePrefix}${random
         .fork('visitor')
         .below(2 ** 32)
         .toString(36)}`,
@@ -111,7 +111,7 @@ export class CertifiedGossip implements DatagramSocket {
       kind === 'up' &&
       peer.role === 'guest' &&
       peer.account === undefined &&
-      peer.name.startsWith(visitorPrefix)
+      peer.name.startsWith(verifierNamePrefix)
     ) {
       if (!this.#isDeclared(peer.address)) this.#trust(peer.address, trustMs);
     }
@@ -143,9 +143,9 @@ export class CertifiedGossip implements DatagramSocket {
   }
 
   #queueAndVerify(address: string, direction: 'in' | 'out', retry: () => void): void {
-    const held = this.#queuedByAddress.get(address);
-    if (held !== undefined) {
-      if (held.push(retry) > heldMax) held.shift();
+    const retries = this.#queuedByAddress.get(address);
+    if (retries !== undefined) {
+      if (retries.push(retry) > queuedDatagramsMax) retries.shift();
     } else if (
       this.#queuedByAddress.size < verificationsMax[direction] &&
       this.#verificationLimits[direction].take(address, this.#clock.now())
@@ -167,9 +167,9 @@ export class CertifiedGossip implements DatagramSocket {
       // respond.
       this.#logger.debug('gossip with an address is dropped, because it shows no certificate', { address, error });
     }
-    const held = this.#queuedByAddress.get(address) ?? [];
+    const retries = this.#queuedByAddress.get(address) ?? [];
     this.#queuedByAddress.delete(address);
-    for (const retry of held) retry();
+    for (const retry of retries) retry();
   }
 
   #trust(address: string, forMs: number): void {

@@ -35,7 +35,7 @@ const featureOptions = {
  * No port is opened before `start()`.
  */
 export function createCoreNode(options: CoreNodeOptions = {}): CoreNode {
-  const validated = read(coreFields, withoutFeatures(options), { of: 'createNode' });
+  const validated = read(coreFields, withoutFeatures(options), { ownerName: 'createNode' });
   if (validated.engine !== 'scalebus') throw needsMainEntry('engine');
   const resolved = resolveCoreOptions(validated, createOptionSources());
   const environment = createCoreEnvironment(options, resolved);

@@ -60,10 +60,12 @@ export class HandlerDrain {
   readonly #idleMs: number;
   readonly #drained = new AbortController();
   /** The end of the grace period of each lock that was granted during the stop and is still held. */
-  readonly #lateLocks = new Set<{ readonly graceEndsAt: number }>();
+  readonly #locksGrantedDuringStop = new Set<{ readonly graceEndsAt: number }>();
   #leftMs: number;
   /** The three subsystems in which handlers run. Undefined until `begin`, so it also shows whether a stop has begun. */
-  #sources: { readonly calls: CallDrain; readonly events: BusDrain; readonly consumers: RunningConsumers } | undefined;
+  #workSources:
+    | { readonly calls: CallDrain; readonly events: BusDrain; readonly consumers: RunningConsumers }
+    | undefined;
   #streams: StreamDrain | undefined;
   #isCheckScheduled = false;
   /** Number of distributed locks that the application holds. */
@@ -91,12 +93,12 @@ export class HandlerDrain {
    * Called while the application holds a distributed lock, so that a stop waits for its release for up to one grace
    * period. Returns the function that reports the release.
    */
-  hold(): Unlisten {
+  trackLock(): Unlisten {
     const lock = { graceEndsAt: this.#clock.now() + this.#graceMs };
-    if (this.#sources !== undefined) this.#lateLocks.add(lock);
+    if (this.#workSources !== undefined) this.#locksGrantedDuringStop.add(lock);
     this.#heldLockCount += 1;
     return () => {
-      this.#lateLocks.delete(lock);
+      this.#locksGrantedDuringStop.delete(lock);
       this.#heldLockCount -= 1;
       this.#scheduleCheck();
     };
@@ -107,7 +109,7 @@ export class HandlerDrain {
    * handler and awaits it, the handler and the stop would wait for each other. The consumers are therefore told which
    * functions await the promise, and stop counting such a handler as running.
    */
-  watchCaller(stopping: Promise<void>, parts: RunningParts | undefined): Promise<void> {
+  exemptAwaitingHandler(stopping: Promise<void>, parts: RunningParts | undefined): Promise<void> {
     const consumers = parts === undefined ? [] : [...consumersOf(parts.builtInBus).all];
     // If no consumer has an event in progress, the caller cannot be one of their handlers. An event counts in
     // `openCount` even if its handler calls `stop()` before its first `await`.
@@ -127,7 +129,7 @@ export class HandlerDrain {
     const [calls, events] = [parts.rpc.drain(onProgress), parts.bus.drain(onProgress)];
     const consumers = consumersOf(parts.builtInBus);
     consumers.onProgress = onProgress;
-    this.#sources = { calls, events, consumers };
+    this.#workSources = { calls, events, consumers };
     for (const consumer of consumers.all) consumer.drain();
     const featuresDrained = features.drain();
     const graceEndsAt = after(clock.now(), this.#graceMs);
@@ -148,7 +150,7 @@ export class HandlerDrain {
         () =>
           !alreadyRunning.some(({ isLive }) => isLive) &&
           !events.hasEarlierWork &&
-          this.#areConsumersAndLateHandlersDone(),
+          this.#areConsumersAndOrphanedHandlersDone(),
       );
       await this.#waitForPromise(featuresDrained);
       await this.#waitUntil(() => streams.list().length === 0, graceEndsAt - clock.now());
@@ -180,7 +182,7 @@ export class HandlerDrain {
     await this.#awaitStreams(isAny);
     this.#drained.abort();
     await this.#closeStreams(isAny);
-    await this.#awaitLateLocks();
+    await this.#awaitLocksGrantedDuringStop();
     return isIdle;
   }
 
@@ -188,25 +190,27 @@ export class HandlerDrain {
    * Waits until the locks that were granted during the stop are released or their grace periods end. A lock that was
    * granted at the last moment must not be revoked immediately, so this wait may exceed `drain`.
    */
-  async #awaitLateLocks(): Promise<void> {
-    for (const lock of this.#lateLocks) {
+  async #awaitLocksGrantedDuringStop(): Promise<void> {
+    for (const lock of this.#locksGrantedDuringStop) {
       const ms = lock.graceEndsAt - this.#clock.now();
-      if (ms > 0) await waitUntil(this.#clock, ms, () => !this.#lateLocks.has(lock), this.#listen);
+      if (ms > 0) await waitUntil(this.#clock, ms, () => !this.#locksGrantedDuringStop.has(lock), this.#listen);
     }
   }
 
   #isIdle(): boolean {
-    if (this.#sources === undefined) return true;
-    const { calls, events } = this.#sources;
+    if (this.#workSources === undefined) return true;
+    const { calls, events } = this.#workSources;
     return (
-      calls.list().every(({ isOpenEnded }) => isOpenEnded) && !events.isBusy && this.#areConsumersAndLateHandlersDone()
+      calls.list().every(({ isOpenEnded }) => isOpenEnded) &&
+      !events.isBusy &&
+      this.#areConsumersAndOrphanedHandlersDone()
     );
   }
 
   /** True if no consumer handler is running, and no RPC handler is still running after its call has ended. */
-  #areConsumersAndLateHandlersDone(): boolean {
-    if (this.#sources === undefined) return true;
-    const { calls, consumers } = this.#sources;
+  #areConsumersAndOrphanedHandlersDone(): boolean {
+    if (this.#workSources === undefined) return true;
+    const { calls, consumers } = this.#workSources;
     return calls.countLate() === 0 && [...consumers.all].every(({ openCount }) => openCount === 0);
   }
 
@@ -258,7 +262,7 @@ export class HandlerDrain {
    * turn.
    */
   #scheduleCheck(): void {
-    if (this.#sources === undefined || this.#isCheckScheduled) return;
+    if (this.#workSources === undefined || this.#isCheckScheduled) return;
     this.#isCheckScheduled = true;
     this.#clock.afterTurn(() => {
       this.#isCheckScheduled = false;

@@ -83,13 +83,13 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   readonly #stopped$ = new Subject<void>();
   #state: NodeState = 'idle';
   /** Set once `startParts` has succeeded, and cleared only if the start then fails. */
-  #parts: RunningParts | undefined;
+  #runningParts: RunningParts | undefined;
   /** Cache of `clusterParts`. */
-  #featureParts: ClusterParts | undefined;
+  #cachedClusterParts: ClusterParts | undefined;
   #topicMeter: TopicMeter | undefined;
   #storage: OpenStorage | undefined;
   #clockWatch: ClockWatch | undefined;
-  #unwatchEnded: (() => void) | undefined;
+  #unwatchEndedMembers: (() => void) | undefined;
   /** Why this node stopped by itself. Later calls fail with this reason. */
   #endReason: string | undefined;
   #starting: Promise<void> | undefined;
@@ -105,7 +105,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   readonly find: FeatureHost['find'] = (feature) => this.#features.find(feature);
   readonly api: FeatureHost['api'] = (feature) => this.#featuresWith(feature).api(feature);
   readonly keep: FeatureHost['keep'] = (name, create) => this.#features.keep(name, create);
-  readonly holdStop: FeatureHost['holdStop'] = () => this.#handlerDrain.hold();
+  readonly holdStop: FeatureHost['holdStop'] = () => this.#handlerDrain.trackLock();
   readonly createKinds: FeatureHost['createKinds'] = (context) => this.#features.createKinds(context);
   readonly loadDocumentKinds: FeatureHost['loadDocumentKinds'] = () => documentKindsOf(this.#declaredFeatures);
   readonly loadExtensions: FeatureHost['loadExtensions'] = (point) => this.#features.loadExtensions(point);
@@ -167,8 +167,8 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   }
 
   get clusterParts(): ClusterParts {
-    const parts = this.#parts ?? this.running();
-    return (this.#featureParts ??= { ...parts, bus: parts.builtInBus });
+    const parts = this.#runningParts ?? this.running();
+    return (this.#cachedClusterParts ??= { ...parts, bus: parts.builtInBus });
   }
 
   get storage(): OpenStorage | undefined {
@@ -212,7 +212,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
 
   /** The parts of the node. Throws `not-started` until `start()` has resolved. */
   running(): RunningParts {
-    if (this.#parts !== undefined && this.#state !== 'starting') return this.#parts;
+    if (this.#runningParts !== undefined && this.#state !== 'starting') return this.#runningParts;
     throw new ClusterError('not-started', `node ${this.name} is ${this.#state}; await start() first`);
   }
 
@@ -224,14 +224,14 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
 
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
-    return this.#handlerDrain.watchCaller(this.#stopping, this.#parts);
+    return this.#handlerDrain.exemptAwaitingHandler(this.#stopping, this.#runningParts);
   }
 
   /**
    * Runs only the drain of a stop: the running handlers finish, and the node then serves only its own calls and events.
    */
   async endHandlers(): Promise<void> {
-    await this.#handlerDrain.watchCaller(this.#drain(), this.#parts);
+    await this.#handlerDrain.exemptAwaitingHandler(this.#drain(), this.#runningParts);
     await this.#handlerDrain.settle();
   }
 
@@ -268,19 +268,19 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       this.#clockWatch = new ClockWatch(this, this.environment);
       markNewDirectory(this);
       const parts = await startParts(this.environment, this.options, this.stopRequested, usageOf(this));
-      this.#parts = parts;
-      this.#unwatchEnded = watchEndedMembers(parts, this.environment);
+      this.#runningParts = parts;
+      this.#unwatchEndedMembers = watchEndedMembers(parts, this.environment);
       this.#clockWatch.start(parts.links, parts.address);
       parts.membership.listenError((cause) => this.#stopBecauseReplaced(cause));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
       raiseCertificateWarnings(parts, healthOf(this));
       // Record refused logins in the audit log, with their entry point, such as RSocket.
-      parts.guesses.listen(({ way, ...refused }) => {
-        auditOf(this).record({ ...refused, action: 'login', subject: way === 'console' ? '' : way });
+      parts.guesses.listen(({ way: entryPoint, ...refused }) => {
+        auditOf(this).record({ ...refused, action: 'login', subject: entryPoint === 'console' ? '' : entryPoint });
       });
       this.#topicMeter = serveGuests(parts, this.environment, auditOf(this));
       for (const { onLinked } of this.#declaredFeatures) onLinked?.(this);
-      await whenSettled(parts, this.environment.clock, this.stopRequested);
+      await waitForPeers(parts, this.environment.clock, this.stopRequested);
       for (const { onJoined } of this.#declaredFeatures) await onJoined?.(this);
     } catch (error) {
       await this.#cleanUpFailedStart();
@@ -326,12 +326,12 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     this.#topicMeter?.stop();
     this.#topicMeter = undefined;
     await this.#features.stop(['first', 'work', 'storage', 'last'], this.#withTimeout(steps));
-    const parts = this.#parts;
-    this.#parts = undefined;
+    const parts = this.#runningParts;
+    this.#runningParts = undefined;
     if (parts !== undefined) await Promise.allSettled([stopParts(parts, 0, logger)]);
     this.#features.close();
     this.#clockWatch?.stop();
-    this.#unwatchEnded?.();
+    this.#unwatchEndedMembers?.();
     await steps.step('storage', async () => this.#storage?.close());
     this.#storage = undefined;
   }
@@ -354,7 +354,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
   }
 
   async #beginDrain(): Promise<void> {
-    const parts = this.#parts;
+    const parts = this.#runningParts;
     const step: StopStep = (name, run) => this.#steps.step(name, run);
     const features = {
       drain: () => this.#features.runAll(step, (feature) => feature.drain?.()),
@@ -387,7 +387,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     // Rules and bridges share events with other nodes through subscription groups, and unsubscribe when they stop. An
     // event that is in flight to them at that point would be lost, so first make the peers choose other members.
     if (!this.#modules.isEmpty || this.#features.hasStarted('work', 'storage')) {
-      await steps.step('bus', async () => this.#parts?.bus.leaveGroups(Math.min(2000, this.drainMs)));
+      await steps.step('bus', async () => this.#runningParts?.bus.leaveGroups(Math.min(2000, this.drainMs)));
     }
     await this.#modules.stop(steps);
   }
@@ -397,7 +397,9 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
    * now, so a module that waits for an event or call from them hangs, and only its slowness reveals that.
    */
   async #stopWithHint(module: string, stop: () => Promise<void>): Promise<void> {
-    if (this.options.stopOrder !== undefined || this.#parts === undefined || this.members().length < 2) return stop();
+    if (this.options.stopOrder !== undefined || this.#runningParts === undefined || this.members().length < 2) {
+      return stop();
+    }
     const { clock, logger } = this.environment;
     const text =
       'a function of onStop still runs, and handlers get nothing more from other nodes: if it waits for an event or call, set stopOrder to modules-first, and otherwise to handlers-first';
@@ -421,7 +423,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     this.startup.stop();
     // A failed start has left nothing to stop, and its error went to its own caller.
     await Promise.allSettled([starting]);
-    const parts = this.#parts;
+    const parts = this.#runningParts;
     const { logger } = this.environment;
     const { drainMs } = this.options;
     const steps = this.#steps;
@@ -436,7 +438,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
     } finally {
       this.#features.close();
       this.#clockWatch?.stop();
-      this.#unwatchEnded?.();
+      this.#unwatchEndedMembers?.();
       await steps.step('storage', async () => this.#storage?.close());
       this.#state = 'stopped';
       this.#stopped$.next();
@@ -488,17 +490,17 @@ const settleMsMax = 1500;
  * publish or call after `start()` finds subscribers and services. Resolves after `settleMsMax` at the latest, and
  * immediately when cancelled.
  */
-async function whenSettled(parts: RunningParts, clock: Clock, cancel: CancelToken): Promise<void> {
+async function waitForPeers(parts: RunningParts, clock: Clock, cancel: CancelToken): Promise<void> {
   const sources = [parts.links, parts.membership, parts.rpc, cancel];
   const listens = sources.map((source) => (check: () => void) => source.listen(check));
-  await waitUntil(clock, settleMsMax, () => cancel.cancelled || isSettled(parts), ...listens);
+  await waitUntil(clock, settleMsMax, () => cancel.cancelled || arePeersReady(parts), ...listens);
 }
 
 /**
  * Every node registers the built-in service `guestContract`. A peer whose instance of it is known has therefore sent
  * its tables.
  */
-function isSettled({ membership, links, rpc }: RunningParts): boolean {
+function arePeersReady({ membership, links, rpc }: RunningParts): boolean {
   const nodesWithTables = new Set(rpc.instances(guestContract.name).map((instance) => instance.node));
   const others = membership.members().filter((member) => membership.isAwaited(member));
   return others.every((member) => links.findLink(member.name) !== undefined && nodesWithTables.has(member.name));

@@ -47,7 +47,12 @@ import { recordEvents } from './commands/record-events.js';
 import { type GuestMessage, servedContract } from './guests/guest-contract.js';
 import type { NodeSummary, SummaryQuery } from './summary/api.js';
 import { explainReceivers } from './summary/explain-receivers.js';
-import { isSystemService, signEvent, signRequest, withoutSystemHeaders } from '../cluster/access/system-names.js';
+import {
+  isSystemService,
+  addRetainerHeader,
+  addUserHeader,
+  withoutSystemHeaders,
+} from '../cluster/access/system-names.js';
 import type { OperationRequest, PermissionHolder } from '../host/operations/operation-request.js';
 import { unchanged } from '../host/operations/tenant-call.js';
 import { instancesOfTenant, publishOfTenant, requestOfTenant, subscribeOfTenant } from './tenant-calls.js';
@@ -110,7 +115,7 @@ export const operations = [
       for (const pattern of patterns) principal.requirePattern(pattern);
     },
     relay: (interest, relayed) => {
-      if (interest.group !== undefined) requireGroup(interest.patterns, relayed.caller);
+      if (interest.group !== undefined) requireGroupPermission(interest.patterns, relayed.caller);
       return filterPermitted(() => relayed.items(interest), interest.patterns, relayed);
     },
   }),
@@ -129,11 +134,11 @@ export const operations = [
       group: flag('--group <NAME>', 'share the events with the other subscribers of this group'),
       record: flag('--record <FILE>', 'also add the events to this file, for a replay by "rule try"'),
     }),
-    run: (work, { pattern, countMax: max, record, ...options }) => {
-      const { guest, terminal } = work;
+    run: (runtime, { pattern, countMax: max, record, ...options }) => {
+      const { guest, terminal } = runtime;
       const events = guest.subscribe(pattern, { ...options, signal: terminal.signal });
       terminal.note(`subscribing at ${guest.host.name} to ${pattern.join(', ')}; Ctrl-C ends it`);
-      return printEvents(work, record === undefined ? events : recordEvents(events, record, terminal.clock), max);
+      return printEvents(runtime, record === undefined ? events : recordEvents(events, record, terminal.clock), max);
     },
   }),
   defineCommand({
@@ -143,12 +148,12 @@ export const operations = [
       countMax,
       sample: flag('--sample <SHARE>', 'fraction of the events to print, above 0 and at most 1', sampleFraction),
     }),
-    run: (work, { pattern, countMax: max, sample }) => {
-      const { guest, terminal } = work;
+    run: (runtime, { pattern, countMax: max, sample }) => {
+      const { guest, terminal } = runtime;
       const events = guest.tap(pattern, { sample, signal: terminal.signal });
       const part = sample === 1 ? '' : `${sample * 100} % of `;
       terminal.note(`showing ${part}the events of ${pattern} at ${guest.host.name}; Ctrl-C ends it`);
-      return printEvents(work, events, max);
+      return printEvents(runtime, events, max);
     },
   }),
   defineOperation({
@@ -165,7 +170,7 @@ export const operations = [
     audit: ['topic'],
     recorded: { isFrequent: true },
     right: (input, caller) => caller.require('publish', normalizeTopic(input.topic)),
-    answer: (message, { node, caller, trace }) => {
+    handleHttp: (message, { node, caller, trace }) => {
       const { topic: name, value, ...options } = prepareEvent(withTrace(message, trace), caller);
       return node.bus.publish(name, value, options);
     },
@@ -190,7 +195,7 @@ export const operations = [
     audit: ['topic'],
     recorded: { isFrequent: true },
     right: requireRequestPermission,
-    answer: (input, { node, invoke, caller, trace }) =>
+    handleHttp: (input, { node, invoke, caller, trace }) =>
       invoke(nodeWires.request, prepareRequest(withTrace(input, trace), caller), {
         node: node.name,
         timeoutMs: (input.timeoutMs ?? 10_000) + 1000,
@@ -208,7 +213,7 @@ export const operations = [
     audit: ['topic'],
     recorded: { isFrequent: true },
     right: requireRequestPermission,
-    answer: (input, { node, clock, caller, trace }) =>
+    handleHttp: (input, { node, clock, caller, trace }) =>
       liveItems(clock, (cancel) =>
         follow(node.rpc, nodeWires.requestMany, prepareRequest(withTrace(input, trace), caller), {
           node: node.name,
@@ -221,10 +226,10 @@ export const operations = [
     usage: 'request <topic> [value]',
     summary: 'send a request to a topic and print the response',
     flags: fields({ all: flag('--all', 'print every response until the timeout', toggle) }),
-    run: async (work, input) => {
-      const { guest, timeoutMs } = work;
-      const invocation = [input.topic, work.toValue(input.value), { timeoutMs }] as const;
-      await printEvents(work, input.all ? guest.requestMany(...invocation) : [await guest.request(...invocation)]);
+    run: async (runtime, input) => {
+      const { guest, timeoutMs } = runtime;
+      const invocation = [input.topic, runtime.toValue(input.value), { timeoutMs }] as const;
+      await printEvents(runtime, input.all ? guest.requestMany(...invocation) : [await guest.request(...invocation)]);
     },
   }),
   defineCommand({
@@ -248,7 +253,7 @@ export const operations = [
     input: atNode,
     wire: nodeWires.members,
     http: 'GET /api/members',
-    answer: async (input, { node, invoke }) => {
+    handleHttp: async (input, { node, invoke }) => {
       const members = await invoke(nodeWires.members, undefined, { node: input.node ?? node.name });
       return withVersions(members, node.rpc.instances(servedContract.name));
     },
@@ -267,7 +272,7 @@ export const operations = [
     ...needsViewCluster,
     summary: 'list the services of the cluster, with their nodes and methods',
     http: 'GET /api/services',
-    answer: (_input, { node }) => node.rpc.instances(),
+    handleHttp: (_input, { node }) => node.rpc.instances(),
     commands: ['services'],
   }),
   defineCommand({
@@ -294,7 +299,7 @@ export const operations = [
     input: aboutTopic,
     wire: nodeWires.explain,
     http: 'GET /api/explain',
-    answer: (input, { node, invoke }) => invoke(nodeWires.explain, input, { node: input.node ?? node.name }),
+    handleHttp: (input, { node, invoke }) => invoke(nodeWires.explain, input, { node: input.node ?? node.name }),
     commands: ['explain'],
   }),
   defineOperation({
@@ -302,7 +307,7 @@ export const operations = [
     summary: 'list the subscriptions of all nodes that would get an event, and why similar ones would not',
     input: aboutTopic,
     http: 'GET /api/receivers',
-    answer: (input, { node, options }) => explainReceivers(node, input.topic, input.node ?? node.name, options()),
+    handleHttp: (input, { node, options }) => explainReceivers(node, input.topic, input.node ?? node.name, options()),
   }),
   defineCommand({
     usage: 'explain <topic>',
@@ -318,7 +323,8 @@ export const operations = [
     input: atNode,
     wire: nodeWires.stats,
     http: 'GET /api/stats',
-    answer: (input, { node, invoke }) => invoke(nodeWires.stats, { rowsMax: 100 }, { node: input.node ?? node.name }),
+    handleHttp: (input, { node, invoke }) =>
+      invoke(nodeWires.stats, { rowsMax: 100 }, { node: input.node ?? node.name }),
     commands: ['top'],
     differs: 'the 100 busiest rows of each list',
   }),
@@ -327,7 +333,7 @@ export const operations = [
     input: fields({ search: optional('a part of user, action, subject or result'), limit }),
     http: 'GET /api/audit',
     right: ['view', 'audit'],
-    answer: async ({ search = '', limit: requested }, { node, options }) => {
+    handleHttp: async ({ search = '', limit: requested }, { node, options }) => {
       const max = countRows(requested);
       const { answers, missing } = await callEachNode(node.rpc, nodeWires.audit, { search, limit: max + 1 }, options());
       const rows = answers.flatMap(({ answer }) => answer).toSorted((left, right) => right.atMs - left.atMs);
@@ -341,7 +347,7 @@ export const operations = [
     input: levelQueryFields,
     wire: nodeWires.logLevels,
     http: 'GET /api/log/levels',
-    answer: (input, { node, invoke }) => invoke(nodeWires.logLevels, input, { node: node.name }),
+    handleHttp: (input, { node, invoke }) => invoke(nodeWires.logLevels, input, { node: node.name }),
     commands: ['log level'],
   }),
   defineOperation({
@@ -351,7 +357,7 @@ export const operations = [
     http: 'POST /api/log/level',
     right: ['manage', 'cluster'],
     audit: ['level', 'node'],
-    answer: (input, { node, invoke }) => invoke(nodeWires.setLogLevel, input, { node: node.name }),
+    handleHttp: (input, { node, invoke }) => invoke(nodeWires.setLogLevel, input, { node: node.name }),
     commands: ['log level'],
   }),
   defineCommand({
@@ -361,15 +367,15 @@ export const operations = [
       node: flag('--at <NODE>', 'only this node'),
       durationMs: flag('--for <TIME>', 'time until the nodes go back to their default', levelDuration),
     }),
-    run: async (work, { level, durationMs, ...at }) => {
-      await requireLogLevels(work);
+    run: async (runtime, { level, durationMs, ...at }) => {
+      await requireLogLevels(runtime);
       const change =
         level === undefined ? undefined : { level: read(requestedLevel, level, { path: ['level'] }), durationMs };
       const invocation =
         change === undefined
-          ? work.call(nodeWires.logLevels, at)
-          : work.call(nodeWires.setLogLevel, { ...change, ...at });
-      printLogLevels(work, await invocation);
+          ? runtime.call(nodeWires.logLevels, at)
+          : runtime.call(nodeWires.setLogLevel, { ...change, ...at });
+      printLogLevels(runtime, await invocation);
     },
   }),
 ];
@@ -400,7 +406,7 @@ function requireRequestPermission(input: { readonly topic: string }, caller: Per
   caller.require('request', normalizeTopic(input.topic));
 }
 
-function fromClient({ headers, ...message }: GuestMessage): GuestMessage {
+function stripSystemHeaders({ headers, ...message }: GuestMessage): GuestMessage {
   return { ...message, ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };
 }
 
@@ -408,13 +414,18 @@ function fromClient({ headers, ...message }: GuestMessage): GuestMessage {
  * Removes system headers. If a broker would retain the event and a quota limits that, adds the account to be charged.
  */
 function prepareEvent(clientMessage: GuestMessage, { principal }: PermissionHolder): GuestMessage {
-  const message = fromClient(clientMessage);
-  return message.headers === undefined ? message : { ...message, headers: signEvent(message.headers, principal) };
+  const message = stripSystemHeaders(clientMessage);
+  return message.headers === undefined
+    ? message
+    : { ...message, headers: addRetainerHeader(message.headers, principal) };
 }
 
 /** Removes system headers. If the request commands a device or changes an alarm, adds the caller for the history. */
 function prepareRequest(message: GuestMessage, { name, principal }: PermissionHolder): GuestMessage {
-  return { ...message, headers: signRequest(message.topic, fromClient(message).headers ?? {}, name, principal.scope) };
+  return {
+    ...message,
+    headers: addUserHeader(message.topic, stripSystemHeaders(message).headers ?? {}, name, principal.scope),
+  };
 }
 
 /** Yields only the events that the caller may receive. The patterns count toward the caller's usage while it reads. */
@@ -435,7 +446,7 @@ async function* filterPermitted(
  * Throws unless the caller may join a group on these patterns. A group member takes events away from the other members,
  * so an event that it may not read would be lost.
  */
-function requireGroup(patterns: readonly string[], caller: PermissionHolder): void {
+function requireGroupPermission(patterns: readonly string[], caller: PermissionHolder): void {
   caller.require('manage', 'cluster');
   for (const { text } of patterns.flatMap((pattern) => parsePattern(pattern))) {
     // Permissions are checked for topics, not for patterns, so test two sample topics in which `%` replaces the

@@ -7,7 +7,7 @@ import type { BusEvent, Receipt } from '../cluster/bus/api.js';
 import type { ServiceInstance } from '../cluster/rpc/api.js';
 import { historyTag } from '../features/devices/legacy-routing.js';
 import { type TenantCall, unchanged } from '../host/operations/tenant-call.js';
-import { gracesTag, variablesTag } from '../state/resources/api/legacy-routing.js';
+import { gracePeriodsTag, variablesTag } from '../state/resources/api/legacy-routing.js';
 import type { GuestInterest, GuestMessage } from './guests/guest-contract.js';
 
 const toMessage = (message: GuestMessage, tenant: string): GuestMessage => ({
@@ -31,7 +31,7 @@ export const subscribeOfTenant: TenantCall<GuestInterest, BusEvent> = {
 };
 
 /** The capability tags by which the command line finds a node that supports a command. Tenants may see only these. */
-const commandTags: ReadonlySet<string> = new Set([historyTag, variablesTag, gracesTag]);
+const commandTags: ReadonlySet<string> = new Set([historyTag, variablesTag, gracePeriodsTag]);
 
 /**
  * `instances` for a tenant: one per node, without its real id or the node's tags. An instance id can name another

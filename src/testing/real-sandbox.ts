@@ -15,7 +15,7 @@ export interface Sandboxed {
   readonly time: ProgramTime;
   readonly isOver: boolean;
   /** Runs the next event. */
-  step(): void;
+  runNextEvent(): void;
   /**
    * Returns the source location of the program code that is running, if the run records locations. It is stored as the
    * `place` of a timer, for the failure report.
@@ -146,7 +146,7 @@ export class Sandbox {
         eventsLeft -= 1;
         if (this.#run.isOver || (eventsLeft < 0 && this.#immediates === 0)) return;
         try {
-          this.#run.step();
+          this.#run.runNextEvent();
         } catch (error) {
           this.#run.onUncaught(this.#run.time.running, error);
         }
@@ -217,7 +217,7 @@ export class Sandbox {
     let cancel: (() => void) | undefined;
     const refresh = (): RealTimeout => {
       cancel?.();
-      cancel = this.#run.time.setTimer({ owner, place, isPending, fire }, delayMs);
+      cancel = this.#run.time.setTimer({ owner, sourceLine: place, isPending, fire }, delayMs);
       return timeout;
     };
     this.#timeouts.add(Object.assign(timeout, { _idleTimeout: neverMs, refresh }));
@@ -243,7 +243,7 @@ export class Sandbox {
     };
     this.#immediates += 1;
     this.#run.time.setTimer(
-      { owner: this.owner, place: this.#run.findSourceLine(), isPending: () => true, fire },
+      { owner: this.owner, sourceLine: this.#run.findSourceLine(), isPending: () => true, fire },
       immediateMs,
     );
   }

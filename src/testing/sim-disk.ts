@@ -58,7 +58,7 @@ export class SimDisk {
   readonly faults: DiskFaults = healthyDisk();
   readonly counts: DiskCounts = { writes: 0, syncs: 0, writeFaults: 0, syncFaults: 0, syncLies: 0, full: 0 };
   /** The directory tree of the disk. */
-  readonly names: DiskNames = new DiskNames();
+  readonly names: DirectoryTree = new DirectoryTree();
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #random: Random;
   #calls = new Set<DiskCall>();
@@ -201,7 +201,7 @@ function runIgnoringErrors(work: () => void): void {
 const survivalModes: readonly SurvivalMode[] = ['nothing', 'everything', 'beginning', 'some', 'some'];
 
 /** The directory entries of a disk, both as processes see them and as they would survive a power failure. */
-class DiskNames {
+class DirectoryTree {
   /** The entries that processes see, by path. Directories map to `undefined`. */
   #visible = new Map<string, SimFile | undefined>();
   /** The entries that have been synced, by path. */

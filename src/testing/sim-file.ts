@@ -14,7 +14,7 @@ export class SimFile {
    * The durable content of the sectors that have been modified, by sector number. For all other sectors it equals
    * `#visible`.
    */
-  readonly #durable = new Map<number, Uint8Array>();
+  readonly #durableSectors = new Map<number, Uint8Array>();
   /** The durable length of the file. */
   #durableLength = 0;
   /** Numbers of the sectors that the next sync persists. */
@@ -70,8 +70,8 @@ export class SimFile {
       if (mode !== 'some' || random.below(2) === 0) this.#persistSector(sector);
     }
     this.#dirty.clear();
-    for (const [sector, bytes] of this.#durable) this.#visible.set(bytes, sector * sectorBytes);
-    this.#durable.clear();
+    for (const [sector, bytes] of this.#durableSectors) this.#visible.set(bytes, sector * sectorBytes);
+    this.#durableSectors.clear();
     this.#visible.length = this.#durableLength;
   }
 
@@ -83,7 +83,7 @@ export class SimFile {
     const sector = Math.floor(at / sectorBytes);
     const durable = this.#saveDurable(sector).slice();
     if (at < this.#durableLength) durable[at % sectorBytes] = flip(durable[at % sectorBytes]);
-    this.#durable.set(sector, durable);
+    this.#durableSectors.set(sector, durable);
     const visible = new Uint8Array(1);
     this.#visible.read(visible, at);
     this.#visible.set(visible.map(flip), at);
@@ -108,17 +108,17 @@ export class SimFile {
 
   /** Saves and returns the durable content of a sector. Must be called before the sector changes. */
   #saveDurable(sector: number): Uint8Array {
-    let bytes = this.#durable.get(sector);
+    let bytes = this.#durableSectors.get(sector);
     if (bytes !== undefined) return bytes;
     const start = sector * sectorBytes;
     bytes = start < this.size ? new Uint8Array(sectorBytes) : emptySector;
     this.#visible.read(bytes, start);
-    this.#durable.set(sector, bytes);
+    this.#durableSectors.set(sector, bytes);
     return bytes;
   }
 
   #persistSector(sector: number): void {
-    this.#durable.delete(sector);
+    this.#durableSectors.delete(sector);
     this.#durableLength = Math.max(this.#durableLength, Math.min((sector + 1) * sectorBytes, this.size));
   }
 }

@@ -20,8 +20,8 @@ export class SimFiles implements Files {
   async lock(): Promise<() => Promise<void>> {
     // Each kill starts a new generation of processes on the disk. Read the generation before the call, so that a
     // process that is killed during the call gets no lock.
-    const { life } = this.#disk;
-    const unlock = await this.#disk.perform(() => this.#disk.lock(life));
+    const { life: processGeneration } = this.#disk;
+    const unlock = await this.#disk.perform(() => this.#disk.lock(processGeneration));
     return () => Promise.resolve(unlock());
   }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
-import { findDataError, isData, toOwnData } from '../../src/base/data.js';
+import { findDataError, isData, toDataOfThisRealm } from '../../src/base/data.js';
 
 describe('base/data', () => {
   it('reports the path of a circular reference', () => {
@@ -43,7 +43,7 @@ describe('base/data with values of another realm', () => {
       floats: new Float64Array([1.5]), buffer: new Uint8Array([3]).buffer, view: new DataView(new ArrayBuffer(4), 1, 2),
     })`);
     assert.equal(findDataError(value), undefined);
-    const own = toOwnData(value);
+    const own = toDataOfThisRealm(value);
     assert.ok(isData(own, 0));
     assert.deepStrictEqual(own, {
       list: [1, { on: true }],
@@ -58,7 +58,7 @@ describe('base/data with values of another realm', () => {
 
   it('returns a value of this realm without copying it', () => {
     const value = { list: [1] };
-    assert.equal(toOwnData(value), value);
+    assert.equal(toDataOfThisRealm(value), value);
   });
 
   it('reports the path of a nested value that is not data', () => {

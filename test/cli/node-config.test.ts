@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
 import { configFileFields } from '../../src/cli/config-fields.js';
 import { wan } from '../../src/cluster/membership/node-profiles.js';
-import { type Field, formOf, isData } from '../../src/config/field.js';
+import { type Field, formOf, isAllowedInFile } from '../../src/config/field.js';
 import { fields } from '../../src/config/kinds.js';
 import { read } from '../../src/config/read.js';
 import type { Flags } from '../../src/config/settings.js';
@@ -21,7 +21,7 @@ const key = 'a key of some length';
 /** The path of each value below a declaration that a file could give. */
 function listValues(field: Field, path = ''): readonly string[] {
   const form = formOf(field);
-  if (!isData(field)) return [];
+  if (!isAllowedInFile(field)) return [];
   if (form.kind === 'list' || form.kind === 'map') return listValues(form.item, `${path}.*`);
   if (form.kind === 'either') return form.choices.flatMap((one) => listValues(one, path));
   if (form.kind === 'union') return Object.values(form.groups).flatMap((one) => listValues(one, path));
@@ -309,7 +309,9 @@ describe('node configuration', () => {
       metadata: Uint8Array.of(104, 105),
       edge: { hub: ['127.0.0.1:1'], key, bytesPerSecond: 65_536 },
     });
-    const lost = Object.keys(nodeFields.shape).filter((name) => !isData(must(configFileFields.shape[name], name)));
+    const lost = Object.keys(nodeFields.shape).filter(
+      (name) => !isAllowedInFile(must(configFileFields.shape[name], name)),
+    );
     assert.deepEqual(lost.toSorted(), ['authenticate', 'logger', 'metrics', 'middleware', 'storage']);
   });
 

@@ -51,9 +51,9 @@ function readText(yaml: string, options: ReadOptions = {}): Resolved<typeof samp
   const [document] = parseYaml(yaml);
   assert.ok(document);
   assert.equal(document.findError(), undefined);
-  const { value, typed } = document.values((name) => `content of ${name}\n`);
+  const { value, asWritten: typed } = document.values((name) => `content of ${name}\n`);
   try {
-    return read(sample, value, { from: 'file', typed, withoutDefaults: true, variables: {}, ...options });
+    return read(sample, value, { from: 'file', asWritten: typed, withoutDefaults: true, variables: {}, ...options });
   } catch (error) {
     const lines = document.locate(error)?.map(({ line, column, message }) => `${line}:${column}: ${message}`);
     throw new Error(lines?.join('\n'), { cause: error });
@@ -87,7 +87,9 @@ describe('the reader of declared options in code', () => {
   });
 
   it('names the option and its owner, and reports every error', () => {
-    const message = refusalOf(() => read(sample, { slot: 1, drainMs: -1, queueMax: '5' }, { of: 'createThing' }));
+    const message = refusalOf(() =>
+      read(sample, { slot: 1, drainMs: -1, queueMax: '5' }, { ownerName: 'createThing' }),
+    );
     assert.match(message, /^createThing takes no option slot; did you mean slots\?/);
     assert.match(message, /\noption drainMs: give a time from 0ms to 10m.*not -1\n/);
     assert.match(message, /option queueMax: give an integer of at least 1, not '5'$/);

@@ -43,7 +43,11 @@ describe('the limits of a YAML document', () => {
 
   it('do not affect a document that is within them @slow', () => {
     const outline = (text: string, options: YamlOptions): unknown =>
-      Array.from(parseYaml(text, options), (one) => [one.tree.range, one.placeAt(one.tree.range[1]), one.findError()]);
+      Array.from(parseYaml(text, options), (one) => [
+        one.tree.range,
+        one.positionAt(one.tree.range[1]),
+        one.findError(),
+      ]);
     const signs = fc.constantFrom(
       'a',
       ': ',

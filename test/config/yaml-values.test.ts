@@ -71,7 +71,7 @@ describe('the value of a YAML document', function () {
   it('is built without the library, even with aliases, merges and tags', () => {
     const document = open('a: &a {x: 01}\nb: {<<: [*a], 2: *a}\nc: !!set {d}\ne: !!omap [f: *a]\ng: !!pairs [h: 1]');
     const toJs = mock.method(document.tree, 'toJS');
-    assert.deepEqual(readField(document.values().typed, 'b'), { x: '01', 2: { x: '01' } });
+    assert.deepEqual(readField(document.values().asWritten, 'b'), { x: '01', 2: { x: '01' } });
     assert.equal(toJs.mock.callCount(), 0);
   });
 

@@ -33,7 +33,7 @@ describe('the YAML reader', () => {
   it('keeps each scalar as it was typed', () => {
     fc.assert(
       fc.property(fc.stringMatching(/^0?[0-9][0-9xeo.]{0,6}$/), (text) => {
-        assert.deepEqual(parseOne(`a: ${text}`).values().typed, { a: text });
+        assert.deepEqual(parseOne(`a: ${text}`).values().asWritten, { a: text });
       }),
       { seed: 1 },
     );

@@ -19,7 +19,7 @@ async function connect(guard: RequestGuard, request: ConsoleRequest): Promise<{ 
   const connection = { isOpen: true };
   const caller = await guard.findCaller(request);
   assert.ok(caller !== undefined);
-  guard.follow(request, caller, async () => (connection.isOpen &&= caller.isSame(await guard.findCaller(request))));
+  guard.watchLogin(request, caller, async () => (connection.isOpen &&= caller.isSame(await guard.findCaller(request))));
   return connection;
 }
 
@@ -41,7 +41,7 @@ describe('an open connection of the console', () => {
     const caller = new Caller({ name: 'ann' }, {} as Access, { endMs: clock.wallMs() + 3000 });
     const checks: string[] = [];
     const follow = (name: string) =>
-      createGuard({ clock }).follow(toRequest({}), caller, async () => checks.push(name));
+      createGuard({ clock }).watchLogin(toRequest({}), caller, async () => checks.push(name));
     follow('open');
     follow('closed')();
     await clock.runAsync(2999);

@@ -139,7 +139,7 @@ describe('the devices that a login registers', () => {
     assert.equal(isShort(), true);
     await cluster.pass(61_000);
     assert.equal(isShort(), true);
-    const { left } = usageOf(node);
+    const { leftoverDevices: left } = usageOf(node);
     const afterDays = (days: number): number => {
       left.sweep(node.parts.clock.now() + days * 86_400_000);
       return left.bytesOf('ann') / 1024;

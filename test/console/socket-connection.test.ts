@@ -20,10 +20,10 @@ import { Simulator } from '../../src/testing/simulator.js';
 import { fuzzRuns } from '../fuzz-runs.js';
 import type { HeapReading } from '../../src/cluster/access/heap-guard.js';
 import { Usage } from '../../src/cluster/access/usage.js';
-import { UnreadBytes } from '../../src/io/transport/unread-bytes.js';
+import { SendBufferLimit } from '../../src/io/transport/unread-bytes.js';
 import { sentToText } from './sent-text.js';
 
-function open(unread = new UnreadBytes(Infinity)) {
+function open(unread = new SendBufferLimit(Infinity)) {
   const clock = new Simulator({ seed: 1 });
   const bus = createLocalBus({ clock, random: clock.random });
   const sent: { type: string; count?: number; error?: { code: string } }[] = [];
@@ -62,14 +62,19 @@ function open(unread = new UnreadBytes(Infinity)) {
     operations: [],
     logger: silentLogger,
     usage: new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes }), watchHeap }),
-    unread,
+    unsentBytes: unread,
     longMessages: new LongMessages(clock),
-    firstMessages: new TurnBudget(clock, 100_000),
-    streamItems: new TurnBudget(clock, 65_536),
-    expansions: new TurnBudget(clock, 9),
+    loginBudget: new TurnBudget(clock, 100_000),
+    streamItemBudget: new TurnBudget(clock, 65_536),
+    patternBudget: new TurnBudget(clock, 9),
     audit: { record: () => undefined },
-    dropped: { add: () => undefined },
-    guard: { findCaller, checkSource: () => undefined, checkTenant: () => undefined, follow: () => () => undefined },
+    droppedCounter: { add: () => undefined },
+    guard: {
+      findCaller,
+      checkOrigin: () => undefined,
+      checkTenant: () => undefined,
+      watchLogin: () => () => undefined,
+    },
   };
   const connection = new SocketConnection(
     parts,
@@ -84,7 +89,7 @@ function open(unread = new UnreadBytes(Infinity)) {
   return { clock, bus, sent, login, socket, say, collect, connection, longMessages: parts.longMessages, parts };
 }
 
-async function subscribed(unread?: UnreadBytes) {
+async function subscribed(unread?: SendBufferLimit) {
   const opened = open(unread);
   await opened.say({ type: 'hello', id: 0 });
   await opened.say({ type: 'subscribe', id: 1, topic: '/a' });
@@ -144,7 +149,7 @@ describe('the connection of a WebSocket client', () => {
   });
 
   it('accounts for the heap use of each short message that is buffered in its socket', async () => {
-    const unread = new UnreadBytes(6000);
+    const unread = new SendBufferLimit(6000);
     const { bus, clock, socket } = await subscribed(unread);
     socket.bufferedAmount = 100;
     bus.publish('/a', 1);
@@ -164,9 +169,9 @@ describe('the connection of a WebSocket client', () => {
 
   it('defers its first message to a later event loop turn if others have used up this one', async () => {
     const [patient, hasty] = [open(), open()];
-    for (const { parts } of [patient, hasty]) parts.firstMessages.take(100_000);
+    for (const { parts } of [patient, hasty]) parts.loginBudget.take(100_000);
     const said = patient.say({ type: 'hello', id: 0 });
-    ok(patient.parts.firstMessages.waitingCost > 0);
+    ok(patient.parts.loginBudget.waitingCost > 0);
     await Promise.all([said, hasty.say({ type: 'hello', id: 0 }, { type: 'hello', id: 1 })]);
     deepEqual(
       [patient.sent, hasty.sent].map((sent) => sent.map(({ type }) => type)),
@@ -270,7 +275,7 @@ describe('the connection of a WebSocket client', () => {
       lengths.push(length);
       socket.bufferedAmount += length;
     };
-    const dropped = mock.method(parts.dropped, 'add');
+    const dropped = mock.method(parts.droppedCounter, 'add');
     bus.publish('/a', 'x'.repeat(2 ** 20));
     await clock.runAsync(1);
     deepEqual([lengths.length, lengths.filter((length) => length > 100).length], [30, 16]);
@@ -324,7 +329,7 @@ describe('the connection of a WebSocket client', () => {
   it('also defers serializing a large event from a client', async () => {
     const { bus, sent, clock } = await subscribed();
     const value = Array.from({ length: 50_000 }, (_, at) => at);
-    bus.publish('/a', finishNow(SocketFrame.read(JSON.stringify({ type: 'publish', id: 2, value }))).data('value'));
+    bus.publish('/a', finishNow(SocketFrame.read(JSON.stringify({ type: 'publish', id: 2, value }))).payload('value'));
     equal(sent.length, 0);
     await clock.runAsync(1);
     deepEqual(readField(readField(sent[0], 'value'), 'value'), value);
@@ -345,11 +350,11 @@ describe('the connection of a WebSocket client', () => {
     const fields = Array.from({ length: 8000 }, (_, at) => `"f${at}":1`).join();
     const frame = read(`{${fields}}`);
     Object.defineProperty(frame.value('value'), 'f1', { get: () => fail('it is read again'), enumerable: true });
-    equal(frame.data('value'), frame.value('value'));
-    throws(() => read(`{${fields},"__proto__":1}`).data('value'), /refused/);
+    equal(frame.payload('value'), frame.value('value'));
+    throws(() => read(`{${fields},"__proto__":1}`).payload('value'), /refused/);
     const nested = (depth: number): string => `${'['.repeat(depth - 1)}{${fields}}${']'.repeat(depth - 1)}`;
-    ok(read(nested(64)).data('value'));
-    throws(() => read(nested(65)).data('value'), /deeper/);
+    ok(read(nested(64)).payload('value'));
+    throws(() => read(nested(65)).payload('value'), /deeper/);
   });
 
   it('is closed if the client does not log in', async () => {
@@ -381,7 +386,7 @@ describe('the connection of a WebSocket client', () => {
   });
 
   it('sends gaps to lagging clients when the shared buffer fills up, and then closes the one with the most', async () => {
-    const unread = new UnreadBytes(2_000_000);
+    const unread = new SendBufferLimit(2_000_000);
     const [good, slow, worst] = [await subscribed(unread), await subscribed(unread), await subscribed(unread)];
     const fallBehind = ({ socket, bus }: typeof good, bytes: number): void => {
       socket.bufferedAmount = bytes;
@@ -484,7 +489,7 @@ describe('the connection of a WebSocket client', () => {
     const frame = finishNow(
       SocketFrame.read('{"type":"publish","id":1,"value":[1874512345678901249,17,1000000000000000000]}'),
     );
-    deepEqual(frame.data('value'), ['1874512345678901249', 17, 1e18]);
+    deepEqual(frame.payload('value'), ['1874512345678901249', 17, 1e18]);
   });
 
   it('refuses an option that would have no effect, but neither null nor a field of the client', async () => {

@@ -84,14 +84,18 @@ const kinds: Record<string, () => Promise<Planned>> = {
   async 'ends of tokens'() {
     const { cluster, node } = await startNode(true);
     const { registry, parts } = node;
-    const tokens = new TokenList({ ...parts, registry, readMarks: async () => () => Promise.resolve(undefined) });
+    const tokens = new TokenList({
+      ...parts,
+      registry,
+      readPasswordFingerprints: async () => () => Promise.resolve(undefined),
+    });
     const plan = (label: string): Promise<unknown> => {
       const createdMs = parts.clock.wallMs();
       const token = { user: 'anna', label, createdMs, expiresMs: createdMs + delayMs, hash: `${'A'.repeat(43)}=` };
       return cluster.settle(registry.put(`${tokensPath}/${label}`, JSON.stringify(token)));
     };
     const isDue = async (label: string): Promise<boolean> =>
-      (await cluster.settle(tokens.read())).living.every(({ id }) => id !== label);
+      (await cluster.settle(tokens.read())).validTokens.every(({ id }) => id !== label);
     return { cluster, plan, isDue };
   },
 

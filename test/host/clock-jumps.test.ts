@@ -70,7 +70,11 @@ const uses: Record<string, () => Promise<Use>> = {
   async tokens() {
     const { cluster, node } = await startNode(true);
     const { registry, parts } = node;
-    const tokens = new TokenList({ ...parts, registry, readMarks: async () => () => Promise.resolve(undefined) });
+    const tokens = new TokenList({
+      ...parts,
+      registry,
+      readPasswordFingerprints: async () => () => Promise.resolve(undefined),
+    });
     const sweep = async (): Promise<void> => {
       for (const id of (await tokens.read()).endedIds) await registry.delete(`${tokensPath}/${id}`);
     };
@@ -79,7 +83,12 @@ const uses: Record<string, () => Promise<Use>> = {
       const token = { user: 'anna', label, createdMs, expiresMs: createdMs + hourMs, hash: `${'A'.repeat(43)}=` };
       return registry.put(`${tokensPath}/${label}`, JSON.stringify(token));
     };
-    return { cluster, put, sweep, list: async () => (await cluster.settle(tokens.read())).living.map(({ id }) => id) };
+    return {
+      cluster,
+      put,
+      sweep,
+      list: async () => (await cluster.settle(tokens.read())).validTokens.map(({ id }) => id),
+    };
   },
 
   async 'bans by a pattern'() {

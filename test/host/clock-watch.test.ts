@@ -36,7 +36,7 @@ function read(cluster: SimCluster, field: 'value' | 'timeMs' = 'value'): Promise
 }
 
 function listClocks(cluster: SimCluster): readonly string[] {
-  const all = cluster.running.flatMap((name) => healthOf(cluster.node(name)).examine());
+  const all = cluster.running.flatMap((name) => healthOf(cluster.node(name)).listAllWarnings());
   return all.map(({ subject }) => subject).filter((subject) => subject.startsWith('clock'));
 }
 
@@ -157,7 +157,7 @@ describe('a node with a wrong clock', function wrongClock() {
     ] as const;
     for (const [cluster, aheadMs, text] of cases) {
       await jump(cluster, aheadMs);
-      const concerns = healthOf(cluster.node('a')).examine();
+      const concerns = healthOf(cluster.node('a')).listAllWarnings();
       assert.match(concerns.find(({ subject }) => subject === 'clock of node a')?.message ?? '', text);
     }
   });

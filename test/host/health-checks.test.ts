@@ -319,7 +319,8 @@ const faults: Record<HealthCheck, (see: See) => Promise<SimCluster>> = {
       accounts: undefined,
     });
     const caller = new Caller((logins.findKnown('anna') ?? assert.fail()).user, host.parts.access);
-    const create = (lifeMs: number) => plant.settle(tokens.create(caller, { label: 'script', lifeMs }, true));
+    const create = (lifeMs: number) =>
+      plant.settle(tokens.create(caller, { label: 'script', lifetimeMs: lifeMs }, true));
     const [used, login] = [await create(30 * dayMs), await create(dayMs / 2)];
     // One that nobody uses.
     await create(30 * dayMs);

@@ -81,7 +81,7 @@ describe('the features of a node', () => {
 
   it('give an earlier feature what later ones add at its extension point', async () => {
     const [point, other] = [{ name: 'point' }, { name: 'other' }];
-    const extensions = [point, other].map((at) => extend(at, async () => ({ extend: () => at.name })));
+    const extensions = [point, other].map((at) => extend(at, async () => ({ createExtension: () => at.name })));
     assert.deepEqual(await host(defineFeature({ name: 'later', extensions })).loadExtensions(point), ['point']);
   });
 

@@ -10,7 +10,7 @@ describe('the warnings of a node', () => {
     const concerns = new NodeHealth({ wallMs: () => 7 });
     concerns.addCheck(() => Array.from({ length: 300 }, (_, n) => ({ ...about(`stream ${n}`), tenant: 'acme' })));
     concerns.addCheck(() => [about('copies')]);
-    const found = concerns.examine();
+    const found = concerns.listAllWarnings();
     assert.deepEqual([found.length, found[0]?.subject], [200, 'copies']);
   });
 
@@ -19,7 +19,7 @@ describe('the warnings of a node', () => {
     concerns.addCheck(() => assert.fail('a bug'), 'rule');
     concerns.addCheck(() => [about('copies')]);
     assert.deepEqual(
-      concerns.examine().map(({ subject }) => subject),
+      concerns.listAllWarnings().map(({ subject }) => subject),
       ['health check rule', 'copies'],
     );
   });
@@ -27,9 +27,9 @@ describe('the warnings of a node', () => {
   it('stay until they are cleared', () => {
     const concerns = new NodeHealth({ wallMs: () => 7 });
     const clear = concerns.raise(about('stream a'));
-    assert.deepEqual(concerns.list(), [{ ...about('stream a'), sinceMs: 7 }]);
+    assert.deepEqual(concerns.listRaisedWarnings(), [{ ...about('stream a'), sinceMs: 7 }]);
     clear();
-    assert.deepEqual(concerns.list(), []);
+    assert.deepEqual(concerns.listRaisedWarnings(), []);
   });
 
   it('keep their first timestamp when raised again, and are cleared only by the last caller', () => {
@@ -39,14 +39,16 @@ describe('the warnings of a node', () => {
     nowMs = 2;
     concerns.raise(about('stream a', 'stopped', 'its disk has failed'));
     clearFirst();
-    assert.deepEqual(concerns.list(), [{ ...about('stream a', 'stopped', 'its disk has failed'), sinceMs: 1 }]);
+    assert.deepEqual(concerns.listRaisedWarnings(), [
+      { ...about('stream a', 'stopped', 'its disk has failed'), sinceMs: 1 },
+    ]);
   });
 
   it('are limited per kind, so that risks do not evict a loss', () => {
     const concerns = new NodeHealth({ wallMs: () => 0 });
     concerns.raise(about('stream a', 'lost'));
     for (let index = 0; index < 2000; index++) concerns.raise(about(`stream ${index}`, 'at-risk'));
-    assert.equal(concerns.list().length, 201);
-    assert.equal(concerns.list()[0]?.kind, 'lost');
+    assert.equal(concerns.listRaisedWarnings().length, 201);
+    assert.equal(concerns.listRaisedWarnings()[0]?.kind, 'lost');
   });
 });

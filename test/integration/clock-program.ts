@@ -28,7 +28,7 @@ ipc.serve('count', async (name: string) => {
 });
 ipc.serve('clocks', () =>
   healthOf(node)
-    .examine()
+    .listAllWarnings()
     .flatMap(({ subject, message }) => (subject.startsWith('clock') ? `${subject}: ${message}` : [])),
 );
 process.on('disconnect', () => process.exit(1));

@@ -95,7 +95,7 @@ describe('nodes with certificates, over TCP', () => {
       const x = await start('x', certificate, [a.address]);
       const find = (): string | undefined =>
         healthOf(a)
-          .list()
+          .listRaisedWarnings()
           .find(({ subject }) => subject === 'link from node-a to x')?.message;
       await eventually('the concern', () => find() !== undefined);
       assert.match(find() ?? '', expected);

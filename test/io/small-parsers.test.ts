@@ -34,7 +34,13 @@ function damaged(...samples: readonly Uint8Array[]): fc.Arbitrary<Uint8Array> {
 describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
   it('accept a hello only with a valid name and nonce, and with few capabilities', () => {
     const who = { name: 'a', epoch: 1, role: 'peer', purpose: 'link', address: 'a:1', wireMin: 1, wireMax: 1 } as const;
-    const rest = { nonce: new Uint8Array(nonceBytes), insists: true, wanted: 'b', lastEpoch: 1, dialerFirst: true };
+    const rest = {
+      nonce: new Uint8Array(nonceBytes),
+      insists: true,
+      expectedName: 'b',
+      lastEpoch: 1,
+      dialerFirst: true,
+    };
     const samples = [1, 70].map((length) =>
       encodeHello('hello', { ...who, ...rest, capabilities: Array.from({ length }, () => 'c') }),
     );

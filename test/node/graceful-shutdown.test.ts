@@ -32,7 +32,7 @@ async function startPlant(): Promise<SimCluster> {
   brokers.openDevices = async (node) => {
     await fleet.open(node, true);
     const accept = (client: Parameters<SimFleet['accept']>[1]) => fleet.accept(node.name, client);
-    return { accept, findCommandsIn: () => undefined, reportUnwanted: () => undefined };
+    return { accept, findCommandFilter: () => undefined, reportUnreceived: () => undefined };
   };
   await cluster.settle(new SimTarget(cluster, 'cloud', []).listen());
   await brokers.open(names);

@@ -86,8 +86,8 @@ describe('the latency histograms', () => {
           onUnsubscribe: () => undefined,
           onClosed: () => undefined,
         }),
-      findCommandsIn: () => undefined,
-      reportUnwanted: () => undefined,
+      findCommandFilter: () => undefined,
+      reportUnreceived: () => undefined,
     });
     await brokers.startAll();
     const client = await connect(brokers, 'a', { clientId: 'p', clean: true, keepalive: 0 });

@@ -23,7 +23,7 @@ async function greetInOldWay(cluster: SimCluster): Promise<Uint8Array> {
   const hub = new LinkHub({ self, clock, logger: silentLogger, metrics: noMetrics }, options, {
     onSetup: () => 'accept',
     onHello: () => ignoringSink,
-    onMoved: () => undefined,
+    onProgress: () => undefined,
     onTick: () => undefined,
     onEnded: () => undefined,
   });
@@ -38,7 +38,11 @@ async function greetInOldWay(cluster: SimCluster): Promise<Uint8Array> {
       onNext: (payload) => resolve(payload.data().slice()),
       onFail: (fault) => resolve(fault.kind === 'link' ? emptyBytes : fault.data.slice()),
     };
-    link.openEarly(helloByte, { kind: 'rpc', interaction: 'response', metadata: emptyBytes, data, credit: 1 }, sink);
+    link.openHandshakeStream(
+      helloByte,
+      { kind: 'rpc', interaction: 'response', metadata: emptyBytes, data, credit: 1 },
+      sink,
+    );
   });
 }
 

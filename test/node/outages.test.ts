@@ -11,7 +11,9 @@ const three = ['a', 'b', 'c'];
 const five = [...three, 'd', 'e'];
 
 function relayedLinks(cluster: SimCluster): readonly string[] {
-  const subjects = cluster.running.flatMap((name) => healthOf(cluster.node(name)).list()).map((one) => one.subject);
+  const subjects = cluster.running
+    .flatMap((name) => healthOf(cluster.node(name)).listRaisedWarnings())
+    .map((one) => one.subject);
   return subjects.filter((subject) => subject.startsWith('link '));
 }
 

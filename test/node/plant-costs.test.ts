@@ -42,8 +42,8 @@ async function startPlant(options: NodeOptions = {}): Promise<SimCluster> {
     await fleet.open(node, true);
     return {
       accept: (client) => fleet.accept(node.name, client),
-      findCommandsIn: () => undefined,
-      reportUnwanted: () => undefined,
+      findCommandFilter: () => undefined,
+      reportUnreceived: () => undefined,
     };
   };
   await brokers.startAll();

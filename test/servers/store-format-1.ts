@@ -51,8 +51,8 @@ async function writeTables(type: 'mysql' | 'postgresql', port: number): Promise<
       schema: undefined,
       tls: undefined,
       optionalTls: undefined,
-      mayAskForKey: false,
-      checksName: true,
+      mayRequestPublicKey: false,
+      verifiesHostName: true,
     },
     socket,
   );

@@ -13,21 +13,23 @@ interface OperationTypes {
 
 /** Maps the path of each operation with this HTTP method to its input and response types. */
 type OperationsByPath<Method extends string> = {
-  [One in KnownOperation as One extends { readonly http: `${Method} /api/${infer Path}` } ? Path : never]: One extends {
-    readonly types?: infer Found extends OperationTypes;
+  [
+    Operation in KnownOperation as Operation extends { readonly http: `${Method} /api/${infer Path}` } ? Path : never
+  ]: Operation extends {
+    readonly types?: infer Types extends OperationTypes;
   }
-    ? Found
+    ? Types
     : never;
 };
 
 /** The GET addresses under `api/`, with their types. `session` and `oidc` need no login, and so are not operations. */
-export type Reads = OperationsByPath<'GET'> & {
+export type GetEndpoints = OperationsByPath<'GET'> & {
   session: { input: unknown; answer: SessionInfo | null };
   oidc: { input: unknown; answer: boolean };
 };
 
 /** The POST addresses under `api/`, with their types. */
-export type Changes = OperationsByPath<'POST'> & {
+export type PostEndpoints = OperationsByPath<'POST'> & {
   login: { input: { name: string; password: string }; answer: null };
   logout: { input: object; answer: null };
 };
@@ -75,10 +77,10 @@ export function fillPath<Value>(
 type QueryOf<Input> = { readonly [Name in keyof Input]: Input[Name] | string };
 
 /** Builds the address of a GET operation. */
-export function address<Path extends keyof Reads>(
+export function address<Path extends keyof GetEndpoints>(
   path: Path,
-  query?: QueryOf<Reads[Path]['input']>,
-): Address<AsJson<Reads[Path]['answer']>>;
+  query?: QueryOf<GetEndpoints[Path]['input']>,
+): Address<AsJson<GetEndpoints[Path]['answer']>>;
 export function address(path: string, query: Query = {}): string {
   return withQuery(...fillPath(path, query));
 }

@@ -4,7 +4,7 @@
  * response.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type Address, address, type Changes, fillPath } from './addresses.js';
+import { type Address, address, type PostEndpoints, fillPath } from './addresses.js';
 
 /** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
@@ -46,11 +46,11 @@ export async function get<T>(path: Address<T>): Promise<T> {
 }
 
 /** Posts JSON to an address under `api/`. Without a signal, it times out after 40 s. */
-export function post<Path extends keyof Changes>(
+export function post<Path extends keyof PostEndpoints>(
   to: Path,
-  input: Changes[Path]['input'],
+  input: PostEndpoints[Path]['input'],
   signal?: AbortSignal,
-): Promise<Changes[Path]['answer']>;
+): Promise<PostEndpoints[Path]['answer']>;
 export async function post(
   to: string,
   input: Readonly<Record<string, unknown>>,

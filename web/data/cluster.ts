@@ -40,23 +40,23 @@ export function metricOf(stats: NodeSummary | undefined, name: string): number |
 }
 
 /** Number of events that a node has dropped, or whose delivery is unknown. */
-export function lostOf(stats: NodeSummary | undefined): number {
+export function countLostEvents(stats: NodeSummary | undefined): number {
   return sumOf(['events_refused', 'events_unsent', 'events_dropped', 'delivery_unknown'], (name) =>
     metricOf(stats, `bus_${name}_total`),
   );
 }
 
 /** Formats the number of responding nodes and of expected nodes, such as `2 of 3`. */
-export function countNodes({ nodes, gone }: Cluster): string {
+export function countNodes({ nodes, gone: formerMembers }: Cluster): string {
   // Former members that failed are still expected, unlike those that left.
-  const failed = gone.filter(({ status }) => status === 'failed');
+  const failed = formerMembers.filter(({ status }) => status === 'failed');
   return `${nodes.filter(({ stats }) => stats).length} of ${nodes.length + failed.length}`;
 }
 
 /**
  * A node that buffers more bytes of events than this for one peer is shown as a problem, because that link is too slow.
  */
-export const slowBytes: number = 1024 * 1024;
+export const slowLinkBytes: number = 1024 * 1024;
 const historyMs = 300_000;
 
 /** Polls the state of all nodes. Rates and time series start when the page opens. */
@@ -76,13 +76,13 @@ export function useCluster(session: SessionInfo): Loaded<Cluster> {
 function toCluster(
   sample: ClusterSampleData,
   baselineNodes: readonly SampledNode[],
-  last: Cluster | undefined,
+  previous: Cluster | undefined,
 ): Cluster {
   const { nodes, atMs } = sample;
   const rate = createRate(baselineNodes);
   // A rate needs two samples of a node. Until every responding node has two, the sum over the cluster would be too low,
-  // so no point is added to the charts. `lostOf` serves as an arbitrary counter for this test.
-  const hasRates = nodes.every((node) => node.stats?.totals === undefined || rate(node, lostOf) !== undefined);
+  // so no point is added to the charts. `countLostEvents` serves as an arbitrary counter for this test.
+  const hasRates = nodes.every((node) => node.stats?.totals === undefined || rate(node, countLostEvents) !== undefined);
   const appendPoint = (points: readonly Point[] | undefined, value: number): readonly Point[] =>
     points === undefined || !hasRates
       ? (points ?? [])
@@ -91,11 +91,11 @@ function toCluster(
     ...sample,
     rate,
     published: appendPoint(
-      last?.published,
+      previous?.published,
       sumOf(nodes, ({ stats }) => stats?.totals?.publishedPerSecond),
     ),
     sent: appendPoint(
-      last?.sent,
+      previous?.sent,
       sumOf(nodes, (node) => rate(node, (stats) => metricOf(stats, 'bus_events_sent_total'))),
     ),
     problems: [
@@ -106,7 +106,7 @@ function toCluster(
           text: `${name} has failed and is no longer a member.`,
           view: 'nodes',
         })),
-      ...nodes.flatMap((node) => findProblems(node, sample.by, rate(node, lostOf) ?? 0)),
+      ...nodes.flatMap((node) => findProblems(node, sample.by, rate(node, countLostEvents) ?? 0)),
       ...findRegistryProblems(nodes),
     ],
   };
@@ -151,10 +151,10 @@ function findProblems(
   }
   if (lostPerSecond > 0) problems.push({ tone: 'bad', text: `${name} is losing events.`, view: 'topics' });
   // A lane is a node's outgoing queue of events for one peer.
-  for (const { node, linked, heldBytes } of stats?.lanes ?? []) {
+  for (const { node, linked, heldBytes: queuedBytes } of stats?.lanes ?? []) {
     if (!linked) problems.push({ tone: 'warn', text: `${name} has no link to ${node}.`, view: 'topology' });
-    else if (heldBytes > slowBytes) {
-      problems.push({ tone: 'warn', text: `${name} holds ${bytesToText(heldBytes)} for ${node}.`, view: 'topology' });
+    else if (queuedBytes > slowLinkBytes) {
+      problems.push({ tone: 'warn', text: `${name} holds ${bytesToText(queuedBytes)} for ${node}.`, view: 'topology' });
     }
   }
   return problems;

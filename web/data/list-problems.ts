@@ -12,7 +12,7 @@ export interface Problem {
  * The status of one node: its resources (configuration documents, such as rules), its warnings about stored data
  * (`concerns`), its notices, and the state of its own components (`parts`).
  */
-interface Report {
+interface NodeStatus {
   readonly node: string;
   readonly resources: readonly {
     readonly id: string;
@@ -29,7 +29,7 @@ interface Report {
  * A problem, and the name of the bridge if the problem is that a bridge cannot deliver messages to its external server.
  * The name is used to remove duplicates.
  */
-type FoundProblem = readonly [problem: Problem, bridge: string | undefined];
+type ProblemWithBridge = readonly [problem: Problem, bridge: string | undefined];
 
 /**
  * Builds the web console's list of problems from the status of each node and of the bridges: failed resources,
@@ -37,14 +37,14 @@ type FoundProblem = readonly [problem: Problem, bridge: string | undefined];
  * listed only once.
  */
 export function listProblems(
-  reports: readonly Report[],
+  statuses: readonly NodeStatus[],
   bridges: readonly Pick<BridgeInfo, 'name' | 'state' | 'parts'>[],
 ): readonly Problem[] {
   const found = [
-    ...reports.flatMap(({ node, resources }) =>
+    ...statuses.flatMap(({ node, resources }) =>
       resources
         .filter(({ state }) => state === 'failed')
-        .map(({ id, running, reason = '' }): FoundProblem => {
+        .map(({ id, running, reason = '' }): ProblemWithBridge => {
           // A resource that has failed but is still `running` has started without becoming ready, such as a bridge that
           // cannot write.
           if (running !== true) {
@@ -54,15 +54,15 @@ export function listProblems(
           return [{ tone: 'bad', text, view: 'resources' }, /^bridge\/(.+)/.exec(id)?.[1]];
         }),
     ),
-    ...reports.flatMap(({ node, parts = [] }) =>
-      parts
+    ...statuses.flatMap(({ node, parts: components = [] }) =>
+      components
         .filter(({ state }) => state === 'failed')
-        .map(({ name, reason = '' }): FoundProblem => [
+        .map(({ name, reason = '' }): ProblemWithBridge => [
           { tone: 'bad', text: `${name} has failed on ${node}: ${reason}` },
           undefined,
         ]),
     ),
-    ...mergeWarnings(reports).map(({ nodes, concern: { kind, subject, message, remedy } }): FoundProblem => [
+    ...mergeWarnings(statuses).map(({ nodes, warning: { kind, subject, message, remedy } }): ProblemWithBridge => [
       {
         tone: kind === 'at-risk' || kind === 'notice' ? 'warn' : 'bad',
         text: `${nodes.join(' and ')}, ${subject}: ${message} (${remedy})`,
@@ -74,11 +74,11 @@ export function listProblems(
       // A bridge buffers its messages in several queues, and is `away` if no node can send from one of them. A bridge
       // that is `connecting` is only a problem once an attempt has failed.
       .filter(
-        ({ state, parts }) =>
+        ({ state, parts: queues }) =>
           state === 'away' ||
-          (state === 'connecting' && parts.some(({ servers }) => servers.some(({ failures }) => failures > 0))),
+          (state === 'connecting' && queues.some(({ servers }) => servers.some(({ failures }) => failures > 0))),
       )
-      .map(({ name }): FoundProblem => [
+      .map(({ name }): ProblemWithBridge => [
         { tone: 'warn', text: `The bridge ${name} is not connected.`, view: 'bridges' },
         name,
       ]),
@@ -89,12 +89,12 @@ export function listProblems(
 }
 
 /** Merges identical warnings of several nodes, such as a rule that fails on all of them. */
-function mergeWarnings(reports: readonly Report[]): readonly { nodes: string[]; concern: HealthFinding }[] {
-  const merged = new Map<string, { nodes: string[]; concern: HealthFinding }>();
-  for (const { node, concerns = [], notices = [] } of reports) {
+function mergeWarnings(statuses: readonly NodeStatus[]): readonly { nodes: string[]; warning: HealthFinding }[] {
+  const merged = new Map<string, { nodes: string[]; warning: HealthFinding }>();
+  for (const { node, concerns = [], notices = [] } of statuses) {
     for (const warning of [...concerns, ...Array.from(notices, (one) => ({ ...one, kind: 'notice' as const }))]) {
       const key = [warning.kind, warning.subject, warning.message, warning.remedy].join('\n');
-      merged.set(key, { nodes: [...(merged.get(key)?.nodes ?? []), node], concern: warning });
+      merged.set(key, { nodes: [...(merged.get(key)?.nodes ?? []), node], warning: warning });
     }
   }
   return [...merged.values()];

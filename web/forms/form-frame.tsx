@@ -13,7 +13,7 @@ export interface FormTools {
   /** Returns suggestions for the text input at a path. */
   readonly suggest?: ((path: Path) => readonly string[]) | undefined;
   /** Returns the validation error of the value at a path. */
-  readonly findFault?: ((path: Path) => string | undefined) | undefined;
+  readonly findError?: ((path: Path) => string | undefined) | undefined;
   /** Renames an entry of a map. If undefined, the whole map is rewritten instead. */
   readonly onRename?: ((path: Path, name: string) => void) | undefined;
   /** If true, the form lists the fields that are not in the schema, and offers to remove them. */
@@ -24,7 +24,7 @@ export interface FormTools {
 export const formTools = createContext<FormTools>({});
 
 /** One value of a form, with everything that its input needs. */
-export interface Slot {
+export interface FormField {
   readonly schema: FormSchema;
   readonly value: unknown;
   /** Path of the value from the root of the form. */
@@ -32,11 +32,11 @@ export interface Slot {
   readonly label: string;
   readonly isRequired?: boolean;
   /** True for an item of a list or map. The container then shows the label and the help. */
-  readonly isBare?: boolean;
+  readonly isContainerItem?: boolean;
   /** Controls to show beside the label. */
-  readonly tools?: ComponentChildren;
-  /** Sets the value, or the part of it at the path `below`. `undefined` removes it. */
-  readonly change: (below: Path, value: unknown) => void;
+  readonly labelControls?: ComponentChildren;
+  /** Sets the value, or the part of it at the path `subPath`. `undefined` removes it. */
+  readonly change: (subPath: Path, value: unknown) => void;
 }
 
 /** Shows the description of a field, rendering backticks as code, as in Markdown. */
@@ -51,7 +51,7 @@ export function Help({ id, text = '' }: { id?: string; text: string | undefined 
 
 /** Shows the error that the node has reported for the value at a path. */
 export function FieldError({ id, path }: { id?: string; path: Path }): VNode | null {
-  const text = useContext(formTools).findFault?.(path);
+  const text = useContext(formTools).findError?.(path);
   if (text === undefined) return null;
   return (
     <small id={id} class="fault">
@@ -61,12 +61,12 @@ export function FieldError({ id, path }: { id?: string; path: Path }): VNode | n
 }
 
 /**
- * Shows a list or a map with its label, help and validation error. `hasNoFault` omits the error. It is set for a
+ * Shows a list or a map with its label, help and validation error. `hidesError` omits the error. It is set for a
  * non-empty list, because its first item shows the same error.
  */
-export function Section(props: { slot: Slot; hasNoFault?: boolean; children: ComponentChildren }): VNode {
-  const { slot, hasNoFault = false, children } = props;
-  const { label, schema, path, tools, isBare } = slot;
+export function Section(props: { slot: FormField; hidesError?: boolean; children: ComponentChildren }): VNode {
+  const { slot, hidesError: hasNoFault = false, children } = props;
+  const { label, schema, path, labelControls: tools, isContainerItem: isBare } = slot;
   return (
     <div class="form-section" role="group" aria-label={label}>
       <div class="form-label">

@@ -86,12 +86,12 @@ export function findInputKind(schema: FormSchema): InputKind | undefined {
 }
 
 /** True if a value of this schema is a group, map or list. */
-export function hasParts(schema: FormSchema): boolean {
+export function isContainer(schema: FormSchema): boolean {
   return ['group', 'map', 'list'].includes(findInputKind(schema) ?? '');
 }
 
 /** The schema of the items of a list or map. */
-export function itemOf({ items, additionalProperties }: FormSchema): FormSchema {
+export function itemSchemaOf({ items, additionalProperties }: FormSchema): FormSchema {
   return items ?? (typeof additionalProperties === 'object' ? additionalProperties : {});
 }
 
@@ -99,7 +99,7 @@ export function itemOf({ items, additionalProperties }: FormSchema): FormSchema 
  * Replaces each `$ref` with the definition that it names, so that the schema of any field is self-contained. The result
  * has cycles.
  */
-export function linkParts(unlinkedParts: DeclaredKinds['parts']): DeclaredKinds['parts'] {
+export function resolveRefs(unlinkedParts: DeclaredKinds['parts']): DeclaredKinds['parts'] {
   const parts = structuredClone(unlinkedParts);
   const link = (schema: FormSchema): void => {
     const part = parts[schema.$ref ?? ''];
@@ -114,7 +114,7 @@ export function linkParts(unlinkedParts: DeclaredKinds['parts']): DeclaredKinds[
 function listWithNested(schema: FormSchema): readonly FormSchema[] {
   const { properties = {}, anyOf = [], variants = [] } = schema;
   const children = [...Object.values(properties), ...anyOf, ...variants.map((variant) => variant.schema)];
-  if (['map', 'list'].includes(findInputKind(schema) ?? '')) children.push(itemOf(schema));
+  if (['map', 'list'].includes(findInputKind(schema) ?? '')) children.push(itemSchemaOf(schema));
   return [schema, ...children.flatMap(listWithNested)];
 }
 

@@ -5,11 +5,11 @@
  * keys the user chooses.
  */
 import { simplify } from '../../src/config/similar-names.js';
-import { findInputKind, type FormSchema, hasParts, itemOf } from './form-schema.js';
+import { findInputKind, type FormSchema, isContainer, itemSchemaOf } from './form-schema.js';
 import { type Path, valueAt } from './yaml-edit.js';
 
 /** True if the value is an object and not an array. */
-export function isFields(value: unknown): value is Readonly<Record<string, unknown>> {
+export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
@@ -21,21 +21,21 @@ export function isBlank(value: unknown): boolean {
 /** Finds the key under which a value has a field, in any spelling or alias that a node accepts. */
 export function findKey(value: unknown, name: string, { aliases = [] }: FormSchema = {}): string | undefined {
   const names = new Set([name, ...aliases].map(simplify));
-  return isFields(value) ? Object.keys(value).find((key) => names.has(simplify(key))) : undefined;
+  return isRecord(value) ? Object.keys(value).find((key) => names.has(simplify(key))) : undefined;
 }
 
 /** Returns the value of a field, in any spelling. */
 export function fieldOf(value: unknown, name: string, schema?: FormSchema): unknown {
   const key = findKey(value, name, schema);
-  return isFields(value) && key !== undefined ? value[key] : undefined;
+  return isRecord(value) && key !== undefined ? value[key] : undefined;
 }
 
 /**
  * Returns the fields of a group. A scalar is shorthand for the one field that the schema names in its keyword `short`.
  */
-export function toFields({ short }: FormSchema, value: unknown): Readonly<Record<string, unknown>> {
-  if (isFields(value)) return value;
-  return short === undefined || isBlank(value) ? {} : { [short]: value };
+export function toFields({ short: shorthandField }: FormSchema, value: unknown): Readonly<Record<string, unknown>> {
+  if (isRecord(value)) return value;
+  return shorthandField === undefined || isBlank(value) ? {} : { [shorthandField]: value };
 }
 
 /** Returns the items of a list, even if it is written as a single item. */
@@ -52,7 +52,7 @@ export function withValue(whole: unknown, [step, ...restOfPath]: Path, value: un
     items[step] = withValue(items[step], restOfPath, value);
     return items.filter((item) => item !== undefined);
   }
-  const fields = new Map(isFields(whole) ? Object.entries(whole) : []);
+  const fields = new Map(isRecord(whole) ? Object.entries(whole) : []);
   const inner = withValue(fields.get(step), restOfPath, value);
   if (inner === undefined) fields.delete(step);
   else fields.set(step, inner);
@@ -68,25 +68,25 @@ export function listCommonChoices({ anyOf = [] }: FormSchema): readonly FormSche
  * Returns the value of a new, empty item of a list or map. A group with a discriminator field (`tag`) starts with that
  * field set, and one that has a scalar shorthand (`short`) starts as an empty string.
  */
-export function blankOf(schema: FormSchema): unknown {
+export function createBlankValue(schema: FormSchema): unknown {
   const { initial, anyOf, tag, properties, short } = schema;
   if (initial !== undefined) return initial;
-  if (anyOf !== undefined) return blankOf(listCommonChoices(schema)[0] ?? {});
+  if (anyOf !== undefined) return createBlankValue(listCommonChoices(schema)[0] ?? {});
   if (tag !== undefined) return { [tag]: properties?.[tag]?.enum?.[0] };
   if (findInputKind(schema) === 'list') return [];
-  return hasParts(schema) && short === undefined ? {} : '';
+  return isContainer(schema) && short === undefined ? {} : '';
 }
 
 /** True if the input for this schema can show the value. */
 export function fits(schema: FormSchema, value: unknown): boolean {
   const kind = findInputKind(schema);
   if (kind === 'either') return (schema.anyOf ?? []).some((choice) => fits(choice, value));
-  if (kind === 'list') return Array.isArray(value) || (schema.isSingle === true && fits(itemOf(schema), value));
-  if (kind === 'map') return isFields(value);
+  if (kind === 'list') return Array.isArray(value) || (schema.isSingle === true && fits(itemSchemaOf(schema), value));
+  if (kind === 'map') return isRecord(value);
   if (kind === 'group') return fitsGroup(schema, value);
-  if (kind === 'choice') return (schema.enum ?? [true, false]).some((word) => isSameWord(word, value));
+  if (kind === 'choice') return (schema.enum ?? [true, false]).some((word) => matchesEnumValue(word, value));
   if (kind === 'number') return typeof value === 'number';
-  if (findSource(schema, value) !== undefined) return true;
+  if (describeExternalSource(schema, value) !== undefined) return true;
   // A format such as a duration or a size also accepts a plain number.
   return typeof value === 'string' || (typeof value === 'number' && schema.format !== undefined);
 }
@@ -96,28 +96,28 @@ export function fits(schema: FormSchema, value: unknown): boolean {
  * one of the required fields, or else by having any known field or none at all.
  */
 function fitsGroup({ properties = {}, required = [], tag, short }: FormSchema, value: unknown): boolean {
-  if (!isFields(value)) return short !== undefined && isPlain(value);
+  if (!isRecord(value)) return short !== undefined && isDefinedScalar(value);
   if (tag !== undefined) return fits(properties[tag] ?? {}, fieldOf(value, tag));
-  if (required.length > 0) return required.some((name) => isPlain(fieldOf(value, name)));
+  if (required.length > 0) return required.some((name) => isDefinedScalar(fieldOf(value, name)));
   const hasKnown = Object.entries(properties).some(([name, field]) => findKey(value, name, field) !== undefined);
   return hasKnown || Object.keys(value).length === 0;
 }
 
 /** True if the value is defined and is a scalar. */
-export function isPlain(value: unknown): boolean {
+export function isDefinedScalar(value: unknown): boolean {
   return value !== undefined && typeof value !== 'object';
 }
 
 /** Compares a value with an enum value. Files may use any letter case, and may quote numbers. */
-export function isSameWord(word: string | number | boolean, value: unknown): boolean {
+export function matchesEnumValue(enumValue: string | number | boolean, value: unknown): boolean {
   const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
-  return isScalar && String(word).toLowerCase() === String(value).toLowerCase();
+  return isScalar && String(enumValue).toLowerCase() === String(value).toLowerCase();
 }
 
 /**
  * Describes where a value comes from if the document does not contain it, such as a file or an environment variable.
  */
-export function findSource({ format }: FormSchema, value: unknown): string | undefined {
+export function describeExternalSource({ format }: FormSchema, value: unknown): string | undefined {
   // The YAML parser represents a value with the tag `!hidden` or `!file` as a string that begins with the tag.
   const [, tag, name] = (typeof value === 'string' && /^!(hidden|file) (.+)$/.exec(value)) || [];
   if (tag !== undefined) return tag === 'hidden' ? 'Stored, and hidden' : `The file ${name}`;
@@ -132,7 +132,7 @@ export function findSource({ format }: FormSchema, value: unknown): string | und
  * fits it, unless it is a map. Any object fits a map, so in that case a group whose required fields are present takes
  * precedence.
  */
-export function chooseForm(schema: FormSchema, value: unknown, preferred?: FormSchema): FormSchema {
+export function chooseAlternative(schema: FormSchema, value: unknown, preferred?: FormSchema): FormSchema {
   const fallback = preferred ?? listCommonChoices(schema)[0] ?? {};
   if (isBlank(value)) return fallback;
   const fitting = (schema.anyOf ?? []).filter((choice) => fits(choice, value));
@@ -148,17 +148,17 @@ export function chooseForm(schema: FormSchema, value: unknown, preferred?: FormS
  */
 export function withStringsAsWritten(schema: FormSchema, value: unknown, asWritten: unknown): unknown {
   const { anyOf, items, properties = {} } = schema;
-  if (anyOf !== undefined) return withStringsAsWritten(chooseForm(schema, value), value, asWritten);
+  if (anyOf !== undefined) return withStringsAsWritten(chooseAlternative(schema, value), value, asWritten);
   if (items !== undefined) {
     if (!Array.isArray(value)) return withStringsAsWritten(items, value, asWritten);
     return value.map((item, index) => withStringsAsWritten(items, item, valueAt(asWritten, [index])));
   }
-  if (!isFields(value)) return (properties[schema.short ?? ''] ?? schema).type === 'string' ? asWritten : value;
+  if (!isRecord(value)) return (properties[schema.short ?? ''] ?? schema).type === 'string' ? asWritten : value;
   const schemasByKey = new Map(Object.entries(properties).map(([name, field]) => [findKey(value, name, field), field]));
   return Object.fromEntries(
     Object.entries(value).map(([key, inner]) => [
       key,
-      withStringsAsWritten(schemasByKey.get(key) ?? itemOf(schema), inner, valueAt(asWritten, [key])),
+      withStringsAsWritten(schemasByKey.get(key) ?? itemSchemaOf(schema), inner, valueAt(asWritten, [key])),
     ]),
   );
 }
@@ -189,7 +189,7 @@ export function chooseVariant(schema: FormSchema, value: unknown): FormSchema {
     typeof address === 'string' ? /^(?:jdbc:)?([\w+.-]+):\/\//.exec(address.toLowerCase())?.[1] : undefined;
   const explicitType = fieldOf(value, 'type');
   const variant = schema.variants?.find(({ type, schemes }) =>
-    isBlank(explicitType) ? schemes.includes(scheme ?? '') : isSameWord(type, explicitType),
+    isBlank(explicitType) ? schemes.includes(scheme ?? '') : matchesEnumValue(type, explicitType),
   );
   return variant?.schema ?? schema;
 }
@@ -205,7 +205,8 @@ export function listFields(schema: FormSchema, value: unknown): readonly (readon
     // listed.
     const [controllingField = '', allowedValues] = field.onlyIf ?? [];
     const isOffered =
-      allowedValues?.some((word) => isSameWord(word, fieldOf(value, controllingField))) ?? field.deprecated !== true;
+      allowedValues?.some((word) => matchesEnumValue(word, fieldOf(value, controllingField))) ??
+      field.deprecated !== true;
     return isOffered || findKey(value, name, field) !== undefined ? [[name, field] as const] : [];
   });
 }

@@ -1,11 +1,11 @@
 import { useEffect, useState } from 'preact/hooks';
-import { type DeclaredKinds, type FormSchema, linkParts } from './form-schema.js';
+import { type DeclaredKinds, type FormSchema, resolveRefs } from './form-schema.js';
 
 let cached: DeclaredKinds | undefined;
 
 async function load(): Promise<DeclaredKinds> {
   const { declaredKinds } = await import('./declared-kinds.js');
-  return (cached ??= { ...declaredKinds, parts: linkParts(declaredKinds.parts) });
+  return (cached ??= { ...declaredKinds, parts: resolveRefs(declaredKinds.parts) });
 }
 
 /**

@@ -1,13 +1,13 @@
 /**
- * The inputs of `SchemaForm` for values without nested fields. Each takes a `Slot`, which holds one value of the form
+ * The inputs of `SchemaForm` for values without nested fields. Each takes a `FormField`, which holds one value of the form
  * with its schema, its label and a `change` callback. `change([], value)` replaces that value, and `undefined` removes
  * it.
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useContext, useId, useState } from 'preact/hooks';
-import { FieldError, formTools, Help, Section, type Slot } from './form-frame.js';
-import { findInputKind, type FormSchema, itemOf } from './form-schema.js';
-import { findSource, isBlank, isSameWord, textToValue, toItems, valueToText } from './form-values.js';
+import { FieldError, formTools, Help, Section, type FormField } from './form-frame.js';
+import { findInputKind, type FormSchema, itemSchemaOf } from './form-schema.js';
+import { describeExternalSource, isBlank, matchesEnumValue, textToValue, toItems, valueToText } from './form-values.js';
 
 interface ControlProps {
   readonly id: string;
@@ -21,26 +21,32 @@ interface ControlProps {
  * Surrounds a control with its label, error and help, and passes it the attributes that link them. For an item of a
  * list or map, the container shows the label and the help instead.
  */
-function Labelled({ slot, children }: { slot: Slot; children: (props: ControlProps) => ComponentChildren }): VNode {
+function Labelled({
+  slot,
+  children,
+}: {
+  slot: FormField;
+  children: (props: ControlProps) => ComponentChildren;
+}): VNode {
   const id = useId();
-  const { label, schema, path, tools, isBare = false, isRequired = false } = slot;
-  const isInvalid = useContext(formTools).findFault?.(path) !== undefined;
+  const { label, schema, path, labelControls: tools, isContainerItem = false, isRequired = false } = slot;
+  const isInvalid = useContext(formTools).findError?.(path) !== undefined;
   return (
     <div class="form-field">
       <div class="form-label">
-        {!isBare && <label for={id}>{label}</label>}
-        {!isBare && isRequired && <i aria-hidden="true">required</i>}
+        {!isContainerItem && <label for={id}>{label}</label>}
+        {!isContainerItem && isRequired && <i aria-hidden="true">required</i>}
         {tools}
       </div>
       {children({
         id,
-        'aria-label': isBare ? label : undefined,
+        'aria-label': isContainerItem ? label : undefined,
         'aria-describedby': `${id}-fault ${id}-help`,
         'aria-required': isRequired,
         'aria-invalid': isInvalid,
       })}
       <FieldError id={`${id}-fault`} path={path} />
-      {!isBare && <Help id={`${id}-help`} text={schema.description} />}
+      {!isContainerItem && <Help id={`${id}-help`} text={schema.description} />}
     </div>
   );
 }
@@ -56,20 +62,20 @@ function toPlaceholder(schema: FormSchema): string {
 }
 
 /** Input for a string, number, duration, size or secret. */
-export function TextInput(slot: Slot): VNode {
+export function TextInput(slot: FormField): VNode {
   const { schema, value, path, change } = slot;
   const { suggest } = useContext(formTools);
   const [typed, setTyped] = useState('');
   // Describes where the value comes from if the document only refers to it, such as a file. The input then stays empty.
-  const source = findSource(schema, value);
-  const valueText = source === undefined ? valueToText(value) : '';
+  const externalSource = describeExternalSource(schema, value);
+  const valueText = externalSource === undefined ? valueToText(value) : '';
   // Show the text as typed while it still means the same value, so that `1.0` does not turn into `1` while the user
   // types `1.05`.
   const text = valueToText(textToValue(schema, typed)) === valueText ? typed : valueText;
   const suggestions = [...(suggest?.(path) ?? []), ...(schema.offers ?? [])].slice(0, 500);
   const commonProps = {
     value: text,
-    placeholder: source === undefined ? toPlaceholder(schema) : `${source}. Type to replace it.`,
+    placeholder: externalSource === undefined ? toPlaceholder(schema) : `${externalSource}. Type to replace it.`,
     spellcheck: false,
     class: schema.format === 'expression' || schema.format === 'pem' ? 'code' : undefined,
     onInput: ({ currentTarget }: { currentTarget: { value: string } }) => {
@@ -116,10 +122,10 @@ function wordToTitle({ titles }: FormSchema, word: unknown): string {
  * Drop-down for an enum or a boolean. A value that is not in the schema stays selectable, so that the form changes
  * nothing by itself.
  */
-export function ChoiceInput(slot: Slot): VNode {
+export function ChoiceInput(slot: FormField): VNode {
   const { schema, value, isRequired, change } = slot;
   const allowedValues = schema.enum ?? [true, false];
-  const chosen = allowedValues.find((word) => isSameWord(word, value)) ?? value;
+  const chosen = allowedValues.find((word) => matchesEnumValue(word, value)) ?? value;
   const options = [...new Set([...allowedValues, ...(isBlank(chosen) ? [] : [chosen])])];
   const emptyLabel = isRequired === true ? 'Choose…' : 'Not set';
   return (
@@ -152,8 +158,8 @@ export function ChoiceInput(slot: Slot): VNode {
 }
 
 /** Checkboxes for a list of enum values. */
-export function ChoicesInput(slot: Slot): VNode {
-  const item = itemOf(slot.schema);
+export function ChoicesInput(slot: FormField): VNode {
+  const item = itemSchemaOf(slot.schema);
   const selectedValues = toItems(slot.value);
   const toggle = (word: unknown): void => {
     const next = selectedValues.includes(word)

@@ -2,14 +2,14 @@ import type { ComponentChildren, RefObject, VNode } from 'preact';
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { JsonSchema } from '../../src/config/json-schema.js';
 import { Code } from '../ui/basics.js';
-import { FieldError, type FormTools, formTools, Help, Section, type Slot } from './form-frame.js';
-import { findInputKind, type FormSchema, hasParts, itemOf, nameToLabel } from './form-schema.js';
+import { FieldError, type FormTools, formTools, Help, Section, type FormField } from './form-frame.js';
+import { findInputKind, type FormSchema, isContainer, itemSchemaOf, nameToLabel } from './form-schema.js';
 import {
-  blankOf,
-  chooseForm,
+  createBlankValue,
+  chooseAlternative,
   findKey,
   isBlank,
-  isFields,
+  isRecord,
   listFields,
   listCommonChoices,
   toFields,
@@ -35,9 +35,9 @@ interface SchemaFormProps extends FormTools {
  * A form that is generated from a JSON Schema. It is fully controlled and stores no copy of the value, so a text editor
  * beside it can change the same value.
  *
- * `Input` selects a component for the kind of each schema: `Either` for `anyOf`, `Group` for an object with known
- * fields, `Entries` for a map, `List` for an array, and the plain inputs for scalars. The containers call `Input`
- * recursively. Each component receives a `Slot`, which is one value with its schema, its label and a `change` callback.
+ * `Input` selects a component for the kind of each schema: `AnyOfInput` for `anyOf`, `GroupInput` for an object with known
+ * fields, `MapInput` for a map, `List` for an array, and the plain inputs for scalars. The containers call `Input`
+ * recursively. Each component receives a `FormField`, which is one value with its schema, its label and a `change` callback.
  * It reports edits with a path relative to its own value, where `[]` means the whole value, so that `onChange` receives
  * a narrow change wherever possible.
  */
@@ -57,13 +57,15 @@ function toFormSchema(schema: object): object {
   return schema;
 }
 
-function Input(slot: Slot): VNode {
+function Input(slot: FormField): VNode {
   const kind = findInputKind(slot.schema);
-  if (kind === 'either') return <Either {...slot} />;
+  if (kind === 'either') return <AnyOfInput {...slot} />;
   if (kind === 'choice') return <ChoiceInput {...slot} />;
-  if (kind === 'group') return <Group {...slot} />;
-  if (kind === 'map') return <Entries {...slot} />;
-  if (kind === 'list') return itemOf(slot.schema).enum === undefined ? <List {...slot} /> : <ChoicesInput {...slot} />;
+  if (kind === 'group') return <GroupInput {...slot} />;
+  if (kind === 'map') return <MapInput {...slot} />;
+  if (kind === 'list') {
+    return itemSchemaOf(slot.schema).enum === undefined ? <ListInput {...slot} /> : <ChoicesInput {...slot} />;
+  }
   return <TextInput {...slot} />;
 }
 
@@ -77,12 +79,12 @@ function choiceToTitle(schema: FormSchema): string {
 }
 
 /** Input for `anyOf`: the input of the current choice, with a drop-down to switch to another. */
-function Either(slot: Slot): VNode {
+function AnyOfInput(slot: FormField): VNode {
   const { schema, value, label, change } = slot;
   const { anyOf = [], description, examples } = schema;
   // Index in `anyOf` of the choice that was shown last, or -1 at first.
   const [preferred, setPreferred] = useState(-1);
-  const chosen = chooseForm(schema, value, anyOf[preferred]);
+  const chosen = chooseAlternative(schema, value, anyOf[preferred]);
   const index = anyOf.indexOf(chosen);
   // Remember the current choice, so that it stays selected when the user empties the input.
   useLayoutEffect(() => setPreferred(index), [index]);
@@ -90,7 +92,7 @@ function Either(slot: Slot): VNode {
   const choose = (next: number): void => {
     const choice = anyOf[next] ?? {};
     setPreferred(next);
-    change([], hasParts(choice) ? blankOf(choice) : undefined);
+    change([], isContainer(choice) ? createBlankValue(choice) : undefined);
   };
   const tools = offered.size > 1 && (
     <select
@@ -109,15 +111,15 @@ function Either(slot: Slot): VNode {
     </select>
   );
   const outerKeywords = { default: schema.default, ...(description && { description }), ...(examples && { examples }) };
-  return <Input {...slot} schema={{ ...chosen, ...outerKeywords }} tools={tools || slot.tools} />;
+  return <Input {...slot} schema={{ ...chosen, ...outerKeywords }} labelControls={tools || slot.labelControls} />;
 }
 
 /** A nested group of fields. An optional group starts collapsed unless it has a value. */
-function Group(slot: Slot): VNode {
-  const { value, isRequired, isBare, tools, label, schema, path } = slot;
+function GroupInput(slot: FormField): VNode {
+  const { value, isRequired, isContainerItem: isBare, labelControls: tools, label, schema, path } = slot;
   const [isOpen, setOpen] = useState(!isBlank(value));
   // A group cannot be collapsed if it is an item of a list or map, if it is required, or if it has controls beside its
-  // label, such as the drop-down of `Either`.
+  // label, such as the drop-down of `AnyOfInput`.
   if (isBare === true || isRequired === true || Boolean(tools)) {
     return (
       <Section slot={slot}>
@@ -151,7 +153,7 @@ function Collapsible(props: {
 }
 
 /** Largest number of fields that a group shows without collapsing any, unless its schema lists the `main` fields. */
-const unfoldedMax = 6;
+const uncollapsedFieldsMax = 6;
 
 /**
  * Reports a change of one field of a group, or of the part of that field at `subPath`. A nested group is removed with
@@ -160,13 +162,14 @@ const unfoldedMax = 6;
  * A group may be written as a scalar, which is shorthand for the field that `schema.short` names. A change of that
  * field keeps the shorthand, and a change of any other field expands it to an object.
  */
-function changeField({ schema, value, path, change }: Slot, key: string, subPath: Path, next: unknown): void {
-  const isWhole = subPath.length === 0;
-  if (isFields(value)) {
-    const isLast = isWhole && next === undefined && Object.keys(value).every((other) => other === key);
-    if (isLast && path.length > 0) change([], undefined);
+function changeField({ schema, value, path, change }: FormField, key: string, subPath: Path, next: unknown): void {
+  const replacesWholeField = subPath.length === 0;
+  if (isRecord(value)) {
+    const removesLastField =
+      replacesWholeField && next === undefined && Object.keys(value).every((other) => other === key);
+    if (removesLastField && path.length > 0) change([], undefined);
     else change([key, ...subPath], next);
-  } else if (isWhole && key === schema.short) change([], next);
+  } else if (replacesWholeField && key === schema.short) change([], next);
   else change([], withValue(toFields(schema, value), [key, ...subPath], next));
 }
 
@@ -174,7 +177,7 @@ function changeField({ schema, value, path, change }: Slot, key: string, subPath
  * The inputs of a group's fields. Fields that are not in the schema's `main`, not required and not set are collapsed
  * under "More fields".
  */
-function Fields(slot: Slot): VNode {
+function Fields(slot: FormField): VNode {
   const { schema, path } = slot;
   const { main, required = [] } = schema;
   const value = toFields(schema, slot.value);
@@ -182,10 +185,14 @@ function Fields(slot: Slot): VNode {
   const [isOpen, setOpen] = useState(false);
   // Fields that are shown above the collapsed section because they have had a value. None is added while that section
   // is open, so that a field does not move while the user types in it.
-  const promoted = useRef(new Set<string>()).current;
-  if (!isOpen) for (const [name, field] of fields) if (findKey(value, name, field) !== undefined) promoted.add(name);
+  const fieldsWithValue = useRef(new Set<string>()).current;
+  if (!isOpen) {
+    for (const [name, field] of fields) if (findKey(value, name, field) !== undefined) fieldsWithValue.add(name);
+  }
   const isShown = ([name]: (typeof fields)[number]): boolean =>
-    promoted.has(name) || required.includes(name) || (main?.includes(name) ?? fields.length <= unfoldedMax);
+    fieldsWithValue.has(name) ||
+    required.includes(name) ||
+    (main?.includes(name) ?? fields.length <= uncollapsedFieldsMax);
   const toInput = ([name, field]: (typeof fields)[number]): VNode => {
     const key = findKey(value, name, field) ?? name;
     return (
@@ -215,8 +222,8 @@ function Fields(slot: Slot): VNode {
   );
 }
 
-function UnknownFields({ schema: { properties = {} }, value, change }: Slot): VNode | null {
-  if (useContext(formTools).showsUnknown !== true || !isFields(value)) return null;
+function UnknownFields({ schema: { properties = {} }, value, change }: FormField): VNode | null {
+  if (useContext(formTools).showsUnknown !== true || !isRecord(value)) return null;
   const knownKeys = new Set(Object.entries(properties).map(([name, field]) => findKey(value, name, field)));
   return (
     <>
@@ -271,12 +278,12 @@ function useRowFocus(count: number): readonly [RefObject<HTMLDivElement | null>,
 }
 
 /** The rows of a list or map, with the buttons to add and remove them. */
-function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row; add: () => void }): VNode {
+function Rows(props: { slot: FormField; count: number; toRow: (index: number) => Row; add: () => void }): VNode {
   const { slot, count, toRow, add } = props;
   const [visibleMax, setVisibleMax] = useState(itemsStep);
   const [container, moveFocus] = useRowFocus(count);
   const noun = nounOf(slot);
-  const isLarge = hasLargeItems(slot.schema);
+  const isLarge = hasContainerItems(slot.schema);
   const toItem = (index: number): VNode => {
     const { input, name, remove } = toRow(index);
     return (
@@ -292,7 +299,7 @@ function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row;
     );
   };
   return (
-    <Section slot={slot} hasNoFault={count > 0 && slot.schema.items !== undefined}>
+    <Section slot={slot} hidesError={count > 0 && slot.schema.items !== undefined}>
       <div ref={container} class="form-items">
         {Array.from({ length: Math.min(count, visibleMax) }, (_, index) => toItem(index))}
         <div class="row">
@@ -312,20 +319,20 @@ function Rows(props: { slot: Slot; count: number; toRow: (index: number) => Row;
 }
 
 /** True if the items are groups, maps or lists rather than scalars. */
-function hasLargeItems(schema: FormSchema): boolean {
-  const item = itemOf(schema);
-  return hasParts(listCommonChoices(item)[0] ?? item);
+function hasContainerItems(schema: FormSchema): boolean {
+  const item = itemSchemaOf(schema);
+  return isContainer(listCommonChoices(item)[0] ?? item);
 }
 
-function nounOf({ schema }: Slot): string {
+function nounOf({ schema }: FormField): string {
   return schema.noun ?? (schema.items === undefined ? 'entry' : 'item');
 }
 
 /** Input for a list. A list of scalars always shows at least one input, so that the first value needs no click. */
-function List(slot: Slot): VNode {
+function ListInput(slot: FormField): VNode {
   const { schema, value, path, label, change } = slot;
-  const item = { ...itemOf(schema), ...(schema.examples && { examples: schema.examples }) };
-  const hasScalarItems = !hasLargeItems(schema);
+  const item = { ...itemSchemaOf(schema), ...(schema.examples && { examples: schema.examples }) };
+  const hasScalarItems = !hasContainerItems(schema);
   const items = toItems(value);
   const count = Math.max(items.length, hasScalarItems ? 1 : 0);
   // Reports a change of one item. An emptied item stays as a blank row, except that emptying the only scalar removes
@@ -333,7 +340,7 @@ function List(slot: Slot): VNode {
   // keeps its form.
   const changeItem = (index: number, below: Path, newValue: unknown): void => {
     const isEmptied = below.length === 0 && newValue === undefined;
-    const next = isEmptied ? blankOf(item) : newValue;
+    const next = isEmptied ? createBlankValue(item) : newValue;
     if (isEmptied && hasScalarItems && count === 1) change([], undefined);
     else if (Array.isArray(value)) change([index, ...below], next);
     else if (schema.isSingle === true && (hasScalarItems || !isBlank(next))) change(below, next);
@@ -342,13 +349,13 @@ function List(slot: Slot): VNode {
   const add = (): void => {
     // If the value is an array with an item for each row, append to it. Otherwise write the whole list, including a
     // blank item for the empty input that was shown.
-    if (Array.isArray(value) && value.length === count) change([count], blankOf(item));
-    else change([], [...items, ...Array.from({ length: count + 1 - items.length }, () => blankOf(item))]);
+    if (Array.isArray(value) && value.length === count) change([count], createBlankValue(item));
+    else change([], [...items, ...Array.from({ length: count + 1 - items.length }, () => createBlankValue(item))]);
   };
   const toRow = (index: number): Row => ({
     input: (
       <Input
-        isBare
+        isContainerItem
         schema={item}
         value={items[index]}
         path={[...path, index]}
@@ -364,17 +371,17 @@ function List(slot: Slot): VNode {
 }
 
 /** Input for a map, whose keys the user chooses. */
-function Entries(slot: Slot): VNode {
+function MapInput(slot: FormField): VNode {
   const { schema, value, path, change } = slot;
   const { onRename } = useContext(formTools);
-  const [item, noun] = [itemOf(schema), nounOf(slot)];
-  const entries = isFields(value) ? Object.entries(value) : [];
+  const [item, noun] = [itemSchemaOf(schema), nounOf(slot)];
+  const entries = isRecord(value) ? Object.entries(value) : [];
   const names = new Set(entries.map(([name]) => name));
   const add = (): void => {
     let number = entries.length + 1;
     while (names.has(`${noun}${number}`)) number += 1;
-    if (isFields(value)) change([`${noun}${number}`], blankOf(item));
-    else change([], { [`${noun}${number}`]: blankOf(item) });
+    if (isRecord(value)) change([`${noun}${number}`], createBlankValue(item));
+    else change([], { [`${noun}${number}`]: createBlankValue(item) });
   };
   const rename = (old: string, name: string): void => {
     if (onRename !== undefined) onRename([...path, old], name);
@@ -387,12 +394,14 @@ function Entries(slot: Slot): VNode {
       name: <EntryName name={name} label={label} taken={names} rename={(next) => rename(name, next)} />,
       input: (
         <Input
-          isBare
+          isContainerItem
           schema={item}
           value={inner}
           path={[...path, name]}
           label={`${nameToLabel(noun)} ${index + 1}`}
-          change={(below, next) => change([name, ...below], below.length === 0 ? (next ?? blankOf(item)) : next)}
+          change={(below, next) =>
+            change([name, ...below], below.length === 0 ? (next ?? createBlankValue(item)) : next)
+          }
         />
       ),
       remove: () => change(entries.length === 1 ? [] : [name], undefined),

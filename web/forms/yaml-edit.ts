@@ -65,11 +65,11 @@ export function valueAt(value: unknown, path: Path): unknown {
 
 /**
  * Sets a value, creating the maps and lists on its path. `undefined` removes the value, and the index after the last
- * item appends. A new key goes before the first key of its map that is in `before`, or else at the end. Throws if the
+ * item appends. A new key goes before the first key of its map that is in `insertBeforeKeys`, or else at the end. Throws if the
  * text is invalid, or if an alias would lose its anchor.
  */
-export function setInYaml(text: string, path: Path, value: unknown, before: readonly string[] = []): string {
-  return edit(text, (source) => set(source, path, value, before));
+export function setInYaml(text: string, path: Path, value: unknown, insertBeforeKeys: readonly string[] = []): string {
+  return edit(text, (source) => set(source, path, value, insertBeforeKeys));
 }
 
 /** Moves an item of a list, with the comments directly above it. Throws as `setInYaml` does. */
@@ -254,11 +254,11 @@ function replace(text: string, { node, entry, isInFlow, blockStart }: PathTarget
 /** Adds an entry to a map or a list. `added` is a map or a list that contains only the new entry. */
 function add(text: string, { node }: PathTarget, added: unknown, insertBeforeKeys: readonly string[]): string {
   const entries = entriesOf(text, node);
-  const next = entries.findIndex(({ name }) => insertBeforeKeys.includes(String(name)));
+  const beforeIndex = entries.findIndex(({ name }) => insertBeforeKeys.includes(String(name)));
   // Find the neighbour of the new entry. If the new entry comes first, that is the entry after it. Otherwise it is the
-  // entry before it, which is the last one if no key matched (`next` is -1).
-  const { start = 0, end = 0 } = entries.at(next > 0 ? next - 1 : next) ?? {};
-  const isFirst = next === 0;
+  // entry before it, which is the last one if no key matched (`beforeIndex` is -1).
+  const { start = 0, end = 0 } = entries.at(beforeIndex > 0 ? beforeIndex - 1 : beforeIndex) ?? {};
+  const isFirst = beforeIndex === 0;
   if (isFlow(node)) {
     const written = serialize(added, true);
     return isFirst ? splice(text, start, start, `${written}, `) : splice(text, end, end, `, ${written}`);

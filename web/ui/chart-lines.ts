@@ -80,9 +80,9 @@ function findGaps(timesMs: readonly number[], values: Line['values']): ReadonlyS
 }
 
 /** Returns the indexes that get a dot: all values if there are few, or else those that no line touches. */
-export function findDots(drawn: PlotValues): number[] {
-  const definedIndexes = drawn.flatMap((value, index) => (value === undefined ? [] : index));
-  const isValue = (index: number | undefined): boolean => typeof drawn[index ?? -1] === 'number';
+export function findDots(plotValues: PlotValues): number[] {
+  const definedIndexes = plotValues.flatMap((value, index) => (value === undefined ? [] : index));
+  const isValue = (index: number | undefined): boolean => typeof plotValues[index ?? -1] === 'number';
   const isFew = definedIndexes.filter(isValue).length <= 40;
   return definedIndexes.filter(
     (index, at) => isValue(index) && (isFew || !(isValue(definedIndexes[at - 1]) || isValue(definedIndexes[at + 1]))),
@@ -90,10 +90,10 @@ export function findDots(drawn: PlotValues): number[] {
 }
 
 /** Returns the value nearest to an index, or `undefined` in a gap and beyond the ends of the line. */
-export function findValueAt(drawn: PlotValues, index: number): number | undefined {
-  const before = drawn.findLastIndex((value, at) => at <= index && value !== undefined);
-  const after = drawn.findIndex((value, at) => at >= index && value !== undefined);
-  const [left, right] = [drawn[before], drawn[after]];
+export function findValueAt(plotValues: PlotValues, index: number): number | undefined {
+  const before = plotValues.findLastIndex((value, at) => at <= index && value !== undefined);
+  const after = plotValues.findIndex((value, at) => at >= index && value !== undefined);
+  const [left, right] = [plotValues[before], plotValues[after]];
   if (typeof left !== 'number' || typeof right !== 'number') return undefined;
   return index - before <= after - index ? left : right;
 }

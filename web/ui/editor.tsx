@@ -27,31 +27,31 @@ export function goToLine(line: number): void {
 }
 
 /** The unsaved texts, by user and document, each with the text that the cluster had at the time of the first edit. */
-const drafts = new Map<string, { readonly text: string; readonly began: string }>();
+const drafts = new Map<string, { readonly text: string; readonly baseText: string }>();
 
 /**
  * Holds the unsaved text of an editor. A draft survives navigation and a new login, and the browser warns before it is
  * lost. Drafts may contain a password, so they are kept only in memory, and separately for each user.
  *
- * The editor shows `stored` while there is no draft, and `setText(undefined)` discards the draft. `origin` is the
+ * The editor shows `initialText` while there is no draft, and `setText(undefined)` discards the draft. `clusterText` is the
  * document's current text in the cluster. The third result is what that text was at the first edit, so that the caller
  * can detect a concurrent change.
  */
 export function useDraft(
   user: string,
-  subject: string,
-  stored: string,
-  origin: string,
+  documentId: string,
+  initialText: string,
+  clusterText: string,
 ): readonly [text: string, setText: (text: string | undefined) => void, began: string] {
-  const id = JSON.stringify([user, subject]);
+  const id = JSON.stringify([user, documentId]);
   const [draft, setDraft] = useState(drafts.get(id));
   const setText = (text: string | undefined): void => {
-    if (text === undefined || text === stored) drafts.delete(id);
-    else drafts.set(id, { text, began: drafts.get(id)?.began ?? origin });
+    if (text === undefined || text === initialText) drafts.delete(id);
+    else drafts.set(id, { text, baseText: drafts.get(id)?.baseText ?? clusterText });
     setDraft(drafts.get(id));
   };
   useEffect(() => addEventListener('beforeunload', warnOfDrafts), []);
-  return [draft?.text ?? stored, setText, draft?.began ?? origin];
+  return [draft?.text ?? initialText, setText, draft?.baseText ?? clusterText];
 }
 
 function warnOfDrafts(event: Event): void {
@@ -69,7 +69,7 @@ interface ApplyProps {
    */
   readonly onDone: (id?: string) => void;
   /** The resource being edited, and its text when the user started. Both are empty for a new resource. */
-  readonly began?: { readonly id: string; readonly text: string };
+  readonly original?: { readonly id: string; readonly text: string };
   /** Returns a warning that the review must show, or an empty string. */
   readonly findWarning?: (changes: readonly ResourceDifference[]) => Promise<string>;
   /** Additional buttons. */
@@ -80,9 +80,9 @@ interface ApplyProps {
  * Describes the stored version that the user would overwrite without having seen it, if any. `before` is the text that
  * the cluster has now, and is empty if the resource does not exist.
  */
-function findOverwrites({ id, before }: ResourceDifference, began: ApplyProps['began']): string[] {
-  if (began === undefined || before === (id === began.id ? began.text : '')) return [];
-  if (id !== began.id) return [`${id} exists already. Your text replaces it.`];
+function findOverwrites({ id, before }: ResourceDifference, original: ApplyProps['original']): string[] {
+  if (original === undefined || before === (id === original.id ? original.text : '')) return [];
+  if (id !== original.id) return [`${id} exists already. Your text replaces it.`];
   const verb = before === '' ? 'deleted' : 'changed';
   return [`Somebody has ${verb} ${id} since you began. Your text undoes that.`];
 }
@@ -91,12 +91,12 @@ function findOverwrites({ id, before }: ResourceDifference, began: ApplyProps['b
  * Lets the user review what a text would change, and then apply it. The cluster refuses the change if a resource has
  * changed since the review.
  */
-export function Apply({ area, text, onDone, began, findWarning, children }: ApplyProps): VNode {
+export function Apply({ area, text, onDone, original, findWarning, children }: ApplyProps): VNode {
   const [reviewed, setReviewed] = useState<{
     text: string;
     changes: readonly ResourceDifference[];
     /** Descriptions of stored versions that the change would overwrite unseen. */
-    losses: string[];
+    overwrites: string[];
     warning: string;
   }>();
   const [result, setResult] = useState('');
@@ -108,11 +108,18 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
     const changes = await post(`${area}/diff`, { text });
     const warning = (await findWarning?.(changes)) ?? '';
     if (changes.length === 0) setResult('The cluster has this text already.');
-    else setReviewed({ text, changes, warning, losses: changes.flatMap((change) => findOverwrites(change, began)) });
+    else {
+      setReviewed({
+        text,
+        changes,
+        warning,
+        overwrites: changes.flatMap((change) => findOverwrites(change, original)),
+      });
+    }
   };
-  const { changes = [], losses = [] } = reviewed ?? {};
+  const { changes = [], overwrites = [] } = reviewed ?? {};
   // The user has changed the resource's name. Applying then creates a second resource and leaves the original.
-  const isRenamed = began !== undefined && began.id !== '' && changes.every(({ id }) => id !== began.id);
+  const isRenamed = original !== undefined && original.id !== '' && changes.every(({ id }) => id !== original.id);
   const apply = async (): Promise<void> => {
     // The text of each resource at the time of the review, with which the cluster detects a concurrent change.
     const before = Object.fromEntries(changes.map((change) => [change.id, change.before]));
@@ -135,18 +142,18 @@ export function Apply({ area, text, onDone, began, findWarning, children }: Appl
       </div>
       {reviewed !== undefined && (
         <Dialog
-          label={losses.length === 0 ? 'Apply' : 'Overwrite'}
-          isDangerous={losses.length > 0 || reviewed.warning !== '' || changesToLossText(changes) !== ''}
+          label={overwrites.length === 0 ? 'Apply' : 'Overwrite'}
+          isDangerous={overwrites.length > 0 || reviewed.warning !== '' || changesToLossText(changes) !== ''}
           question="The running cluster takes over these changes immediately."
           run={apply}
           onClose={() => setReviewed(undefined)}
         >
           <Notice text={reviewed.warning} />
           <Notice tone="warn" text={changesToLossText(changes)} />
-          <Notice tone="warn" text={losses.join('\n')} />
+          <Notice tone="warn" text={overwrites.join('\n')} />
           <Notice
             tone="info"
-            text={isRenamed ? `${began.id} stays as it is. Delete it if you want only the new name.` : ''}
+            text={isRenamed ? `${original.id} stays as it is. Delete it if you want only the new name.` : ''}
           />
           {changes.map(({ id, action, before, after }) => (
             <div key={id} class="stack">

@@ -40,9 +40,11 @@ export function Explain({ cluster }: ViewProps): VNode {
 
 function Result({ from, receivers, groups, responders }: Receivers): VNode {
   // `gets` says whether a subscription would receive the event: `yes`, `no` or `maybe`.
-  const reached = receivers.filter(({ gets }) => gets !== 'no');
-  const certainNodes = new Set(reached.filter(({ gets }) => gets === 'yes').map(({ node }) => node));
-  const possibleNodes = [...new Set(reached.map(({ node }) => node))].filter((node) => !certainNodes.has(node));
+  const possibleReceivers = receivers.filter(({ gets }) => gets !== 'no');
+  const certainNodes = new Set(possibleReceivers.filter(({ gets }) => gets === 'yes').map(({ node }) => node));
+  const possibleNodes = [...new Set(possibleReceivers.map(({ node }) => node))].filter(
+    (node) => !certainNodes.has(node),
+  );
   const nodes = [[...certainNodes].join(', '), possibleNodes.length > 0 ? `perhaps ${possibleNodes.join(', ')}` : '']
     .filter(Boolean)
     .join(', and ');
@@ -56,7 +58,7 @@ function Result({ from, receivers, groups, responders }: Receivers): VNode {
         tone={nodes === '' ? 'warn' : 'info'}
         text={`An event from ${from} would go to ${nodes || 'nobody'}. ${respondersText}`}
       />
-      <List title="Would receive it" rows={reached} />
+      <List title="Would receive it" rows={possibleReceivers} />
       {groups.length > 0 && <Groups rows={groups} />}
       <List title="Would not receive it" rows={receivers.filter(({ gets }) => gets === 'no')} />
     </>

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { SampledNode } from '../../src/console/cluster-sample.js';
-import { countNodes, lostOf, type Cluster, type ViewProps } from '../data/cluster.js';
+import { countNodes, countLostEvents, type Cluster, type ViewProps } from '../data/cluster.js';
 import { bytesToText, durationToText, rateToText, sumOf } from '../data/format.js';
 import { linkTo, parameter } from '../data/routing.js';
 import { Badge, Bar, Card, Code, Figures, Link, Losses, Show } from '../ui/basics.js';
@@ -24,7 +24,7 @@ export function Nodes({ cluster, session }: ViewProps): VNode {
               ['Subscriptions', sumOf(data.nodes, ({ stats }) => stats?.totals?.subscriptions), 'on all nodes'],
               [
                 'Lost events',
-                <Losses of={sumOf(data.nodes, ({ stats }) => lostOf(stats))} />,
+                <Losses of={sumOf(data.nodes, ({ stats }) => countLostEvents(stats))} />,
                 'dropped or never confirmed',
               ],
             ]}
@@ -42,18 +42,20 @@ export function Nodes({ cluster, session }: ViewProps): VNode {
 }
 
 /** The table of all nodes, including former members. `rate` returns the increase per second of a node's counter. */
-function NodeTable({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VNode {
+function NodeTable({ cluster: { nodes, gone: formerMembers, rate } }: { cluster: Cluster }): VNode {
   const cpuOf = (node: SampledNode): VNode | undefined => {
-    const ms = rate(node, ({ totals }) => totals?.process?.cpuMs);
+    const cpuMsPerSecond = rate(node, ({ totals }) => totals?.process?.cpuMs);
     // 1000 ms of CPU time per second is one full core.
-    return ms === undefined ? undefined : <Bar share={ms / 1000} text={`${Math.round(ms / 10)} %`} />;
+    return cpuMsPerSecond === undefined ? undefined : (
+      <Bar share={cpuMsPerSecond / 1000} text={`${Math.round(cpuMsPerSecond / 10)} %`} />
+    );
   };
   const versions = new Set(nodes.flatMap((node) => versionOf(node) ?? []));
   return (
     <Card title="Nodes" note={versions.size > 1 ? `The nodes run ${versions.size} different versions.` : undefined}>
       <Table<SampledNode>
         name="Nodes"
-        rows={[...gone, ...nodes]}
+        rows={[...formerMembers, ...nodes]}
         keyOf={({ name }) => name}
         columns={[
           [
@@ -68,7 +70,7 @@ function NodeTable({ cluster: { nodes, gone, rate } }: { cluster: Cluster }): VN
           ['CPU', cpuOf, 'right'],
           ['Memory', ({ stats }) => bytesToText(stats?.totals?.process?.memoryBytes), 'right'],
           ['Published', ({ stats }) => rateToText(stats?.totals?.publishedPerSecond), 'right'],
-          ['Lost', ({ stats }) => <Losses of={stats?.totals && lostOf(stats)} />, 'right'],
+          ['Lost', ({ stats }) => <Losses of={stats?.totals && countLostEvents(stats)} />, 'right'],
         ]}
       />
     </Card>
@@ -86,7 +88,7 @@ const columnsMax = 10;
  * Shows each node's view of the members, and marks where it differs from the view of `by`, the node that serves this
  * console.
  */
-function MembershipMatrix({ cluster: { nodes, by } }: { cluster: Cluster }): VNode {
+function MembershipMatrix({ cluster: { nodes, by: consoleNode } }: { cluster: Cluster }): VNode {
   const localStatuses = new Map(nodes.map(({ name, status }) => [name, status]));
   const disputed = new Set(nodes.flatMap(({ differences = [] }) => differences.map(({ name }) => name)));
   const isSmall = nodes.length <= columnsMax;
@@ -94,7 +96,7 @@ function MembershipMatrix({ cluster: { nodes, by } }: { cluster: Cluster }): VNo
   const toColumn = (name: string): Column<SampledNode> => [
     name,
     ({ differences }) => {
-      // `differences` lists the members about which this row's node disagrees with `by`. It is undefined if the node
+      // `differences` lists the members about which this row's node disagrees with `consoleNode`. It is undefined if the node
       // did not respond.
       const difference = differences?.find((one) => one.name === name);
       return difference === undefined ? (
@@ -107,12 +109,14 @@ function MembershipMatrix({ cluster: { nodes, by } }: { cluster: Cluster }): VNo
     },
   ];
   const rows = nodes.filter(
-    ({ name, differences = [] }) => isSmall || differences.length > 0 || (name === by && disputed.size > 0),
+    ({ name, differences = [] }) => isSmall || differences.length > 0 || (name === consoleNode && disputed.size > 0),
   );
   return (
     <Card
       title="Members as each node sees them"
-      note={disputed.size === 0 ? 'All nodes that respond agree.' : `Marked cells differ from what ${by} sees.`}
+      note={
+        disputed.size === 0 ? 'All nodes that respond agree.' : `Marked cells differ from what ${consoleNode} sees.`
+      }
     >
       <Table
         name="Members as each node sees them"

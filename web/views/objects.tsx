@@ -15,10 +15,10 @@ export function Objects(): VNode {
   return (
     <Card title="Types" note="A slot without an in-sync replica would lose its last changes with its node.">
       <Show of={loaded}>
-        {({ answers, missing }) => (
+        {({ answers: responses, missing }) => (
           <>
             <Missing nodes={missing.map(({ node }) => node)} />
-            {answers.every(({ answer }) => answer.length === 0) ? (
+            {responses.every(({ answer: types }) => types.length === 0) ? (
               <NextStep
                 text="No node has defined a type of objects. A program defines one, and its objects spread over the nodes."
                 command="await node.objects.define('order', { state, methods })"
@@ -26,7 +26,7 @@ export function Objects(): VNode {
             ) : (
               <Table
                 name="Types"
-                rows={answers.flatMap(({ node, answer }) => answer.map((one) => ({ node, ...one })))}
+                rows={responses.flatMap(({ node, answer: types }) => types.map((one) => ({ node, ...one })))}
                 columns={[
                   ['Type', ({ type }) => type],
                   ['Node', ({ node }) => node],

@@ -63,12 +63,12 @@ function Keys({ mayChange }: { mayChange: boolean }): VNode {
               columns={[
                 ['Key', ({ path }) => <Code of={path} />],
                 ['Value', ({ value }) => <Value of={value} isText />, 'wide'],
-                ['Kind', ({ session }) => (session === undefined ? 'stored' : 'ephemeral')],
+                ['Kind', ({ session: ownerSession }) => (ownerSession === undefined ? 'stored' : 'ephemeral')],
                 ['Revision', ({ revision }) => revision, 'right'],
                 mayChange && [
                   'Actions',
-                  ({ path, revision, session }) =>
-                    session === undefined && (
+                  ({ path, revision, session: ownerSession }) =>
+                    ownerSession === undefined && (
                       <Action
                         label="Delete"
                         isDangerous

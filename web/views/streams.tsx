@@ -41,11 +41,13 @@ export function Streams({ session }: ViewProps): VNode {
                   ['State', ({ available }) => <Badge of={available ? 'available' : 'away'} />],
                   ['Topics', ({ definition }) => <Code of={definition.topics?.join(' ') ?? ''} />, 'wide'],
                   ['Leader', (one) => (one.partitions ? `${one.partitions.length} partitions` : one.home)],
-                  ['Replica', ({ copy }) => copy],
+                  ['Replica', ({ copy: replica }) => replica],
                   [
                     'Sequences',
-                    ({ first = 0, next = 0, ...one }) =>
-                      next > first && !one.partitions ? `${numberToText(first)} to ${numberToText(next - 1)}` : '',
+                    ({ first: firstSequence = 0, next: nextSequence = 0, ...one }) =>
+                      nextSequence > firstSequence && !one.partitions
+                        ? `${numberToText(firstSequence)} to ${numberToText(nextSequence - 1)}`
+                        : '',
                     'right',
                   ],
                   ['Size', ({ bytes }) => bytesToText(bytes), 'right'],
@@ -118,7 +120,7 @@ function Consumers({ streams, mayChange }: { streams: readonly StreamInfo[]; may
 }
 
 function Records({ info, all }: { info: StreamInfo; all: readonly StreamInfo[] }): VNode {
-  const { name, first = 1, next = 1 } = info;
+  const { name, first: firstSequence = 1, next: nextSequence = 1 } = info;
   // The `follow` permission names the whole stream, so a partition is requested by stream name and index.
   const parentStream = all.find(({ partitions }) => partitions?.includes(info));
   const source = { stream: parentStream?.name ?? name, partition: parentStream?.partitions?.indexOf(info) ?? '' };
@@ -128,15 +130,15 @@ function Records({ info, all }: { info: StreamInfo; all: readonly StreamInfo[] }
     0,
   );
   const shownSequences = loaded.data?.rows.flatMap(({ event }) => event?.sequence ?? []) ?? [];
-  const [firstShown = first, lastShown = next] = [shownSequences[0], shownSequences.at(-1)];
+  const [firstShown = firstSequence, lastShown = nextSequence] = [shownSequences[0], shownSequences.at(-1)];
   const tools = (
     <>
-      {firstShown > first && (
-        <a class="button" href={linkWith({ from: Math.max(first, firstShown - 50) })}>
+      {firstShown > firstSequence && (
+        <a class="button" href={linkWith({ from: Math.max(firstSequence, firstShown - 50) })}>
           Older
         </a>
       )}
-      {lastShown + 1 < next && (
+      {lastShown + 1 < nextSequence && (
         <a class="button" href={linkWith({ from: lastShown + 1 })}>
           Newer
         </a>

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import type { SampledNode } from '../../src/console/cluster-sample.js';
 import type { LaneSummary } from '../../src/node/summary/api.js';
-import { slowBytes, type Cluster, type ViewProps } from '../data/cluster.js';
+import { slowLinkBytes, type Cluster, type ViewProps } from '../data/cluster.js';
 import { bytesToText, rateToText } from '../data/format.js';
 import { Badge, Card, Losses, Show } from '../ui/basics.js';
 import { Table } from '../ui/table.js';
@@ -100,7 +100,7 @@ function readLanes({ nodes, rate }: Cluster): readonly Lane[] {
 function stateOf({ linked, suspect, heldBytes }: LaneSummary): Lane['state'] {
   if (!linked) return 'down';
   if (suspect) return 'suspect';
-  return heldBytes > slowBytes ? 'slow' : 'up';
+  return heldBytes > slowLinkBytes ? 'slow' : 'up';
 }
 
 function Drawing({ nodes, lanes }: { nodes: readonly SampledNode[]; lanes: readonly Lane[] }): VNode {

@@ -9,7 +9,7 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
    * Iterator at the oldest key. It is reused across evictions, because a new iterator would have to skip all deleted
    * entries again.
    */
-  #oldest: Iterator<Key, undefined> | undefined;
+  #evictionIterator: Iterator<Key, undefined> | undefined;
   #setsSinceEviction = 0;
 
   constructor(max: number) {
@@ -39,7 +39,9 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
     if (entries.size > this.#max) this.#evictOldest();
     // V8 replaces the hash table of a map as entries come and go, and an iterator keeps all of those tables alive until
     // it next advances. If nothing has been evicted for a long time, drop the iterator so that they can be freed.
-    else if (this.#oldest !== undefined && (this.#setsSinceEviction += 1) > this.#max) this.#oldest = undefined;
+    else if (this.#evictionIterator !== undefined && (this.#setsSinceEviction += 1) > this.#max) {
+      this.#evictionIterator = undefined;
+    }
   }
 
   delete(key: Key): boolean {
@@ -48,7 +50,7 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
 
   clear(): void {
     this.#entries.clear();
-    this.#oldest = undefined;
+    this.#evictionIterator = undefined;
   }
 
   /** Iterates from the oldest entry to the newest. */
@@ -57,7 +59,7 @@ export class BoundedMap<Key, Value> implements Iterable<[Key, Value]> {
   }
 
   #evictOldest(): void {
-    const oldest = (this.#oldest ??= this.#entries.keys()).next();
+    const oldest = (this.#evictionIterator ??= this.#entries.keys()).next();
     if (oldest.done !== true) this.#entries.delete(oldest.value);
     this.#setsSinceEviction = 0;
   }

@@ -19,7 +19,7 @@ type WallClock = Pick<Clock, 'wallMs'>;
  * known to be wrong by more than a day.
  */
 export function machineToWallMs(clock: WallClock, machineMs: number): WallMs {
-  return toWallMs(clockChecks.get(clock)?.stampMs(machineMs) ?? machineMs);
+  return toWallMs(clockChecks.get(clock)?.toTimestampMs(machineMs) ?? machineMs);
 }
 
 /** Reads the system clock without any correction. */
@@ -33,7 +33,7 @@ export function readMachineMs(clock: Pick<Clock, 'wallMs' | 'machineMs'>): WallM
  */
 export function majorityMs(clock: WallClock): number {
   const wallMs = clock.wallMs();
-  return wallMs - (clockChecks.get(clock)?.leadMs(wallMs) ?? 0);
+  return wallMs - (clockChecks.get(clock)?.aheadOfMajorityMs(wallMs) ?? 0);
 }
 
 /**
@@ -51,7 +51,7 @@ export function cautiousMs(clock: WallClock): number {
  * result is a week. For data from after the jump it is 0.
  */
 export function uncertaintyMs(clock: WallClock, sinceMs: number): number {
-  return clockChecks.get(clock)?.doubtMs(sinceMs) ?? 0;
+  return clockChecks.get(clock)?.ageUncertaintyMs(sinceMs) ?? 0;
 }
 
 /** True while `wallMs` seems to be months ahead. A suspend or a weekend of downtime is too short to count. */

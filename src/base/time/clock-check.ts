@@ -27,7 +27,7 @@ const downtimeMsMax = 86_400_000;
  * reference time can replace it for timestamps. The logs that store records use the same limit: their timestamps follow
  * a clock backwards only if it has gone back by more than this.
  */
-export const lagMsMax = 86_400_000;
+export const timestampSkewMsMax = 86_400_000;
 /** A jump larger than this is unlikely to be a suspend or a downtime. */
 export const farJumpMs: number = 90 * 86_400_000;
 /** The start of 2025. A clock before this date was never set, so it has no vote, and setting it is not a jump. */
@@ -101,7 +101,7 @@ export class ClockCheck {
    */
   #probation: { readonly baseMs: number; readonly since: number } | undefined;
   /** This process has observed a jump that is not trusted yet, as opposed to one while the node was off. */
-  #hasJumped = false;
+  #hasUntrustedJump = false;
   /** The clock has jumped away from a trusted time that another machine also had. */
   #hasJumpedFromSharedTime = false;
   /**
@@ -114,7 +114,7 @@ export class ClockCheck {
   /** The base used for timestamps. It is `#systemBaseMs`, unless that is far from the reference time. */
   #timestampBaseMs: number;
   /** How far timestamps are ahead of the majority's time. It is 0 while they do not come from the system clock. */
-  #leadMs = 0;
+  #aheadOfMajorityMs = 0;
   /**
    * System time of the last check. That check stays valid for `toleranceMs`, which avoids one check per event.
    * `Infinity` disables this fast path.
@@ -144,7 +144,9 @@ export class ClockCheck {
     });
     if (isLater(systemBaseMs, high)) return toError('outvoted', high);
     if (isLater(low, systemBaseMs)) return toError('outvoted', low);
-    if (differ(systemBaseMs, this.#trustedBaseMs) && this.#hasJumped) return toError('jumped', this.#trustedBaseMs);
+    if (differ(systemBaseMs, this.#trustedBaseMs) && this.#hasUntrustedJump) {
+      return toError('jumped', this.#trustedBaseMs);
+    }
     if (differ(systemBaseMs, low) || differ(systemBaseMs, high)) {
       return toError('disputed', differ(systemBaseMs, low) ? low : high);
     }
@@ -163,8 +165,8 @@ export class ClockCheck {
   /** How far the clock may be ahead of the true time; never negative. */
   aheadMs(): number {
     this.#update();
-    const earliestMs = Math.min(this.#trustedBaseMs, this.#findMedian('high'));
-    return isLater(this.#systemBaseMs, earliestMs) ? this.#systemBaseMs - earliestMs : 0;
+    const earliestBaseMs = Math.min(this.#trustedBaseMs, this.#findMedian('high'));
+    return isLater(this.#systemBaseMs, earliestBaseMs) ? this.#systemBaseMs - earliestBaseMs : 0;
   }
 
   /** True while timestamps may be more than `farJumpMs` ahead of the true time. */
@@ -173,7 +175,7 @@ export class ClockCheck {
   }
 
   /** Returns the timestamp to use while the system clock shows `machineMs`. */
-  stampMs(machineMs: number): number {
+  toTimestampMs(machineMs: number): number {
     if (this.#isFastPath(machineMs)) return machineMs;
     this.#update();
     return this.#timestampBaseMs === this.#systemBaseMs
@@ -185,15 +187,15 @@ export class ClockCheck {
    * How far the current timestamp, `wallMs`, is ahead of the time on which a majority of machines agrees. Never
    * negative.
    */
-  leadMs(wallMs: number): number {
+  aheadOfMajorityMs(wallMs: number): number {
     if (!this.#isFastPath(wallMs)) this.#update();
-    return this.#leadMs;
+    return this.#aheadOfMajorityMs;
   }
 
   /**
    * How much older than it really is data with the timestamp `sinceMs` may appear, compared with the current timestamp.
    */
-  doubtMs(sinceMs: number): number {
+  ageUncertaintyMs(sinceMs: number): number {
     const uncertaintyMs = Math.max(0, this.aheadMs() + (this.#timestampBaseMs - this.#systemBaseMs));
     // Data that was timestamped after the jump ages by the same clock, so its age is correct.
     return isLater(sinceMs, this.#timestampBaseMs + this.#checkedAt - uncertaintyMs) ? 0 : uncertaintyMs;
@@ -241,23 +243,23 @@ export class ClockCheck {
     const now = this.#clock.now();
     const systemBaseMs = this.#clock.wallMs() - now;
     const hasJumped = differ(systemBaseMs, this.#systemBaseMs);
-    this.#hasJumped ||= hasJumped;
+    this.#hasUntrustedJump ||= hasJumped;
     this.#hasJumpedFromSharedTime ||= hasJumped && this.#isTrustedAndSharedTime();
     this.#systemBaseMs = systemBaseMs;
     this.#checkedAt = now;
     if (now >= this.#voteExpiresAt) this.#refreshVotes();
     if (hasJumped) for (const vote of this.#votes.values()) vote.isBeforeJump = true;
     const majorityBaseMs = this.#findMajorityBase();
-    const leadMs = this.#findLeadMs(majorityBaseMs);
+    const aheadOfMajorityMs = this.#findAheadOfMajorityMs(majorityBaseMs);
     if (majorityBaseMs !== undefined && !differ(systemBaseMs, majorityBaseMs)) {
       this.#confirmedWallMs = systemBaseMs + now;
       // A clock that was ahead has been corrected.
       this.#trustedBaseMs = Math.min(this.#trustedBaseMs, systemBaseMs);
     }
     this.#updateTrustedBase(now);
-    this.#timestampBaseMs = this.#chooseTimestampBase(majorityBaseMs, leadMs);
+    this.#timestampBaseMs = this.#chooseTimestampBase(majorityBaseMs, aheadOfMajorityMs);
     const usesSystemClock = this.#timestampBaseMs === systemBaseMs;
-    this.#leadMs = usesSystemClock ? leadMs : 0;
+    this.#aheadOfMajorityMs = usesSystemClock ? aheadOfMajorityMs : 0;
     this.#fastPathFromMs = usesSystemClock ? systemBaseMs + now : Infinity;
     if (hasJumped) this.#onJump();
   }
@@ -276,22 +278,28 @@ export class ClockCheck {
    * Returns the system clock's base, or the reference base if the system clock is provably far ahead of it or more than
    * a day behind.
    */
-  #chooseTimestampBase(majorityBaseMs: number | undefined, leadMs: number): number {
+  #chooseTimestampBase(majorityBaseMs: number | undefined, aheadOfMajorityMs: number): number {
     const systemBaseMs = this.#systemBaseMs;
-    const isTrusted = majorityBaseMs === undefined || !differ(majorityBaseMs, this.#trustedBaseMs);
+    const isTrustedTimeUncontested = majorityBaseMs === undefined || !differ(majorityBaseMs, this.#trustedBaseMs);
     // Choose the reference. The trusted time advances smoothly, while the majority's time varies with the latency of
     // each vote. But the trusted time may be missing the downtime of a restart, so it is used only if the majority's
     // time is close to it, or there is no majority.
-    const isClose = majorityBaseMs === undefined || Math.abs(majorityBaseMs - this.#trustedBaseMs) <= voteDelayMs;
-    const referenceMs = isClose ? this.#trustedBaseMs : majorityBaseMs;
+    const prefersTrustedTime =
+      majorityBaseMs === undefined || Math.abs(majorityBaseMs - this.#trustedBaseMs) <= voteDelayMs;
+    const referenceBaseMs = prefersTrustedTime ? this.#trustedBaseMs : majorityBaseMs;
     // Data with a timestamp that is too early is deleted too soon, so a clock that seems to be ahead is overridden only
     // if the majority says so. Even the majority is ignored if it is far behind a time that was confirmed before,
     // because those machines have then lost their time, as in a reboot without a battery.
-    const isOutvoted = leadMs > lagMsMax && this.#confirmedWallMs - (referenceMs + this.#checkedAt) <= lagMsMax;
+    const isOutvoted =
+      aheadOfMajorityMs > timestampSkewMsMax &&
+      this.#confirmedWallMs - (referenceBaseMs + this.#checkedAt) <= timestampSkewMsMax;
     // Even without a majority, a jump of months away from a time that another machine shared counts as an error.
     const isAhead =
-      isOutvoted || (isTrusted && this.#hasJumpedFromSharedTime && systemBaseMs - referenceMs > farJumpMs);
-    return (isAhead || referenceMs - systemBaseMs > lagMsMax) && !this.#isTimeFake() ? referenceMs : systemBaseMs;
+      isOutvoted ||
+      (isTrustedTimeUncontested && this.#hasJumpedFromSharedTime && systemBaseMs - referenceBaseMs > farJumpMs);
+    return (isAhead || referenceBaseMs - systemBaseMs > timestampSkewMsMax) && !this.#isTimeFake()
+      ? referenceBaseMs
+      : systemBaseMs;
   }
 
   #refreshVotes(): void {
@@ -317,14 +325,14 @@ export class ClockCheck {
   /** Returns the base on which a strict majority of clocks agrees, if there is one and there is at least one vote. */
   #findMajorityBase(): number | undefined {
     if (this.#voteBases.length === 0) return undefined;
-    const medianMs = this.#findMedian('low');
-    let count = differ(this.#systemBaseMs, medianMs) ? 0 : 1;
-    for (const baseMs of this.#voteBases) if (!differ(baseMs, medianMs)) count += 1;
-    return 2 * count > this.#voteBases.length + 1 ? medianMs : undefined;
+    const medianBaseMs = this.#findMedian('low');
+    let count = differ(this.#systemBaseMs, medianBaseMs) ? 0 : 1;
+    for (const baseMs of this.#voteBases) if (!differ(baseMs, medianBaseMs)) count += 1;
+    return 2 * count > this.#voteBases.length + 1 ? medianBaseMs : undefined;
   }
 
   /** Returns how far the local clock is ahead of the majority. Only votes received since its last jump count. */
-  #findLeadMs(majorityBaseMs: number | undefined): number {
+  #findAheadOfMajorityMs(majorityBaseMs: number | undefined): number {
     if (majorityBaseMs === undefined || !isLater(this.#systemBaseMs, majorityBaseMs)) return 0;
     const votes = [...this.#votes.values()].filter(
       (vote) => !vote.isBeforeJump && !differ(vote.baseMs, majorityBaseMs),
@@ -356,7 +364,7 @@ export class ClockCheck {
     ) {
       this.#trustedBaseMs = systemBaseMs;
       this.#probation = undefined;
-      this.#hasJumped = this.#hasJumpedFromSharedTime = false;
+      this.#hasUntrustedJump = this.#hasJumpedFromSharedTime = false;
     } else this.#probation ??= { baseMs: systemBaseMs, since: now };
   }
 }

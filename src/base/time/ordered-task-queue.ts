@@ -15,19 +15,19 @@ interface PendingTask {
  * that all senders of the node share.
  */
 export class OrderedTaskQueue {
-  readonly #queue: SliceQueue;
+  readonly #sharedQueue: SliceQueue;
   readonly #pending = new Set<PendingTask>();
   #bytes = 0;
   #isRunning = false;
   /** Removes this sender from the shared `SliceQueue`. Undefined while it is not queued there. */
-  #dequeue: (() => void) | undefined;
+  #leaveSharedQueue: (() => void) | undefined;
 
   /**
    * `queue` is the shared queue. It finishes one task before it resumes the next, so only one sender at a time has a
    * large, partly decoded value in memory.
    */
   constructor(queue: SliceQueue) {
-    this.#queue = queue;
+    this.#sharedQueue = queue;
   }
 
   get isEmpty(): boolean {
@@ -42,15 +42,15 @@ export class OrderedTaskQueue {
     const wasEmpty = this.isEmpty;
     this.#pending.add({ work, bytes });
     this.#bytes += bytes;
-    if (wasEmpty && this.#runSlice()) this.#enqueue();
+    if (wasEmpty && this.#runSlice()) this.#joinSharedQueue();
     else if (this.#bytes > payloadBytesMax) this.#drainToByteLimit();
   }
 
   /** Finishes all pending tasks synchronously. Does nothing when called from inside one of them. */
   finish(): void {
     if (this.#isRunning) return;
-    this.#dequeue?.();
-    this.#dequeue = undefined;
+    this.#leaveSharedQueue?.();
+    this.#leaveSharedQueue = undefined;
     while (this.#runSlice()) {
       // Each call does one slice.
     }
@@ -62,8 +62,8 @@ export class OrderedTaskQueue {
     while (this.#bytes > payloadBytesMax) if (!this.#runSlice()) this.finish();
   }
 
-  #enqueue(): void {
-    this.#dequeue = this.#queue.add(this.#runOldest());
+  #joinSharedQueue(): void {
+    this.#leaveSharedQueue = this.#sharedQueue.add(this.#runOldest());
   }
 
   /**
@@ -74,12 +74,12 @@ export class OrderedTaskQueue {
     const [oldest] = this.#pending;
     while (this.#runSlice()) {
       if (oldest === undefined || !this.#pending.has(oldest)) {
-        this.#enqueue();
+        this.#joinSharedQueue();
         return;
       }
       yield;
     }
-    this.#dequeue = undefined;
+    this.#leaveSharedQueue = undefined;
   }
 
   /** Runs tasks in order until one yields. Returns true if work remains. */

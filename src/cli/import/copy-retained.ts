@@ -49,8 +49,8 @@ export async function copyRetained(runtime: CommandRuntime, input: CopyInput): P
     throw new ClusterError('invalid-topic', `--filter is ${invalidFilter}; give a filter such as room/#`);
   }
   const filters = widestFilters(requestedFilters);
-  const from = readEndpoint(input.from, runtime.variable('SCALEBUS_FROM_PASSWORD'));
-  const to = readEndpoint(input.to, runtime.variable('SCALEBUS_TO_PASSWORD'));
+  const from = readEndpoint(input.from, runtime.readEnv('SCALEBUS_FROM_PASSWORD'));
+  const to = readEndpoint(input.to, runtime.readEnv('SCALEBUS_TO_PASSWORD'));
   const withEndpoint = <Result>(
     endpoint: BrokerEndpoint,
     use: (broker: RetainedClient) => Promise<Result>,
@@ -61,7 +61,7 @@ export async function copyRetained(runtime: CommandRuntime, input: CopyInput): P
   );
   // If everything was requested, compare with the broker's own count later, to detect messages that it has not sent.
   const reportedCount = filters.includes('#')
-    ? await withEndpoint(from, (broker) => findCount(broker, quietMs))
+    ? await withEndpoint(from, (broker) => findRetainedCount(broker, quietMs))
     : undefined;
   // Read the target as late as possible, because devices that have already migrated keep writing to it.
   const targetMessages: Messages = replaces
@@ -95,7 +95,7 @@ export async function copyRetained(runtime: CommandRuntime, input: CopyInput): P
  * Returns the number of retained messages that a mosquitto broker reports, excluding its own in `$SYS`. Returns
  * `undefined` for other brokers, or if `$SYS` cannot be read.
  */
-async function findCount(broker: RetainedClient, quietMs: number): Promise<number | undefined> {
+async function findRetainedCount(broker: RetainedClient, quietMs: number): Promise<number | undefined> {
   try {
     const sysMessages = await broker.read(['$SYS/#'], quietMs);
     const [version, count] = ['version', 'retained messages/count'].map((name) => {
@@ -138,7 +138,7 @@ function readEndpoint(url: string, passwordFromEnv: string | undefined): BrokerE
  */
 async function withBroker<Result>(
   { address, isSecure, user, password }: BrokerEndpoint,
-  { work, input: { ca, cert, certKey: key } }: { readonly work: CommandRuntime; readonly input: CopyInput },
+  { work: runtime, input: { ca, cert, certKey: key } }: { readonly work: CommandRuntime; readonly input: CopyInput },
   use: (broker: RetainedClient) => Promise<Result>,
 ): Promise<Result> {
   const clock = withProcessKeptAlive(new NodeClock());
@@ -162,7 +162,7 @@ async function withBroker<Result>(
     const connection = await dialer.dial(address, { timeoutMs: 10_000 });
     const broker = new RetainedClient(connection, {
       clock,
-      signal: work.terminal.signal,
+      signal: runtime.terminal.signal,
       name: addressToText(address),
       login,
     });

@@ -13,8 +13,8 @@ export const importCommands = [
       force: flag('--force', 'overwrite existing files', toggle),
       json,
     }),
-    // `noAddress` documents why the command has no endpoint in the HTTP API.
-    noAddress: 'It needs no node.',
+    // `whyNoEndpoint` documents why the command has no endpoint in the HTTP API.
+    whyNoEndpoint: 'It needs no node.',
     run: async (work, input) => (await import('./import-file.js')).importFile(work, input),
   }),
   defineLocalCommand({
@@ -33,7 +33,7 @@ export const importCommands = [
       ),
       json,
     }),
-    noAddress: 'It talks to the brokers as an MQTT client.',
+    whyNoEndpoint: 'It talks to the brokers as an MQTT client.',
     run: async (work, input) => (await import('./copy-retained.js')).copyRetained(work, input),
   }),
 ];

@@ -39,8 +39,8 @@ function convert(lines: readonly ConfLine[]): ImportResult {
   const listeners = sections.listeners.flatMap(
     (one) => convertListener(one, { shared: isPerListener ? one : all, all }, note) ?? [],
   );
-  const names = new Set<string>();
-  const bridges = sections.bridges.flatMap((one) => convertBridge(one, names, note) ?? []);
+  const bridgeNames = new Set<string>();
+  const bridges = sections.bridges.flatMap((one) => convertBridge(one, bridgeNames, note) ?? []);
   const isPersistent = all.take('persistence')?.flag() === true;
   const mqttBroker = withoutUndefined({
     ...toListen(listeners, note),
@@ -83,7 +83,7 @@ const mosquittoDefaults = {
 };
 
 function toSections(lines: readonly ConfLine[]): Sections {
-  const all = new ConfSection();
+  const globalSection = new ConfSection();
   const isPerListener = lines.findLast(({ option }) => option === 'per_listener_settings')?.flag() === true;
   // Options before the first `listener` belong to the default listener of `port` and `bind_address`.
   const defaultListener = new ConfSection();
@@ -93,18 +93,18 @@ function toSections(lines: readonly ConfLine[]): Sections {
     const { option } = line;
     if (option === 'listener') listeners.push(new ConfSection());
     if (option === 'connection') bridges.push(new ConfSection());
-    const owners = {
+    const sectionsByKind = {
       first: defaultListener,
-      all,
+      all: globalSection,
       listener: listeners.at(-1) ?? defaultListener,
       bridge: bridges.at(-1),
     };
-    const owner = owners[findOwner(option, isPerListener)];
-    if (owner === undefined) line.skip('it stands before the first connection');
-    else owner.lines.push(line);
+    const section = sectionsByKind[findSectionKind(option, isPerListener)];
+    if (section === undefined) line.skip('it stands before the first connection');
+    else section.lines.push(line);
   }
   // This option was read above. Mark it as converted, so that it is not reported.
-  all.take('per_listener_settings');
+  globalSection.take('per_listener_settings');
   if (listeners.length === 0 || defaultListener.take('port', 'bind_address') !== undefined) {
     listeners.unshift(defaultListener);
   } else {
@@ -112,14 +112,14 @@ function toSections(lines: readonly ConfLine[]): Sections {
       'it stands before the first listener; mosquitto may open port 1883 for it, and this file does not',
     );
   }
-  return { all, listeners, bridges, isPerListener };
+  return { all: globalSection, listeners, bridges, isPerListener };
 }
 
 /**
  * Returns the section that an option belongs to: the default listener (`first`), the latest listener or bridge, or the
  * global one (`all`).
  */
-function findOwner(option: string, isPerListener: boolean): 'first' | 'listener' | 'bridge' | 'all' {
+function findSectionKind(option: string, isPerListener: boolean): 'first' | 'listener' | 'bridge' | 'all' {
   if (option === 'port' || option === 'bind_address') return 'first';
   if (option === 'listener' || listenerOptions.has(option)) return 'listener';
   if (isPerListener && accessOptions.has(option)) return 'listener';
@@ -136,13 +136,13 @@ function toListen(listeners: readonly ImportedListener[], note: (text: string) =
     note('no listener could be taken over, so the broker listens only on 127.0.0.1:1883, for accounts');
     return { logins: [{ kind: 'accounts' }] };
   }
-  if (new Set(listeners.map(({ place }) => place.url)).size < listeners.length) {
+  if (new Set(listeners.map(({ endpoint: place }) => place.url)).size < listeners.length) {
     throw new ClusterError('invalid-options', 'two listeners have the same address; give each its own port or host');
   }
   const isShared = listeners.every(({ access }) => JSON.stringify(access) === JSON.stringify(first.access));
-  if (!isShared) return { listen: listeners.map(({ place, access }) => ({ ...place, ...access })) };
+  if (!isShared) return { listen: listeners.map(({ endpoint: place, access }) => ({ ...place, ...access })) };
   return {
-    listen: listeners.map(({ place }) => (Object.keys(place).length === 1 ? place.url : place)),
+    listen: listeners.map(({ endpoint: place }) => (Object.keys(place).length === 1 ? place.url : place)),
     ...first.access,
   };
 }
@@ -159,9 +159,9 @@ function readListenerLimits(
   const readIfUnanimous = <Value>(
     option: string,
     read: (line: ConfLine) => Value,
-    owner?: ConfSection,
+    sharedSection?: ConfSection,
   ): Value | undefined => {
-    const lines = listeners.map(({ section }) => (owner ?? section).take(option));
+    const lines = listeners.map(({ section }) => (sharedSection ?? section).take(option));
     const values = lines.map((line) => line && read(line));
     if (new Set(values).size <= 1) return values[0];
     for (const line of lines) line?.skip('here it would count for all listeners, and they differ in it');
@@ -175,30 +175,30 @@ function readListenerLimits(
   };
 }
 
-function readQueues(all: ConfSection): object {
-  const inFlight = all.take('max_inflight_messages')?.number(0, 65_535);
+function readQueues(globalSection: ConfSection): object {
+  const inFlight = globalSection.take('max_inflight_messages')?.number(0, 65_535);
   return {
-    sessionExpiryMax: readExpiry(all.take('persistent_client_expiration')),
+    sessionExpiryMax: readExpiry(globalSection.take('persistent_client_expiration')),
     inFlightMax: inFlight === undefined ? undefined : Math.min(inFlight, 32_767),
-    queueMax: all.take('max_queued_messages')?.number(-1),
-    queueBytesMax: all.take('max_queued_bytes')?.number(0) ?? 0,
+    queueMax: globalSection.take('max_queued_messages')?.number(-1),
+    queueBytesMax: globalSection.take('max_queued_bytes')?.number(0) ?? 0,
     queueAgeMax: 0,
-    queueQos0: all.take('queue_qos0_messages')?.flag(),
+    queueQos0: globalSection.take('queue_qos0_messages')?.flag(),
   };
 }
 
-function readSizes(all: ConfSection, note: (text: string) => void): object {
-  const payload = all.take('message_size_limit')?.number(0, packetBytesMax);
+function readSizes(globalSection: ConfSection, note: (text: string) => void): object {
+  const payload = globalSection.take('message_size_limit')?.number(0, packetBytesMax);
   // mosquitto limits only the payload, so allow 64 KiB more for the rest of the packet. 0 means no limit.
   const withHeader = payload === undefined || payload === 0 ? payload : Math.max(payload + 65_536, 1_048_576);
-  const packet = all.take('max_packet_size')?.number(0) ?? withHeader;
+  const packet = globalSection.take('max_packet_size')?.number(0) ?? withHeader;
   if (packet === undefined) note('a packet has at most 1 MiB; raise packetMax if clients send more');
   return { packetMax: packet === undefined ? undefined : Math.min(packet, packetBytesMax), payloadMax: payload };
 }
 
-function readPeriods(all: ConfSection): object {
-  const keepAlive = all.take('max_keepalive')?.number(0, 65_535);
-  const sysPeriod = all.take('sys_interval')?.number(0, 65_535);
+function readPeriods(globalSection: ConfSection): object {
+  const keepAlive = globalSection.take('max_keepalive')?.number(0, 65_535);
+  const sysPeriod = globalSection.take('sys_interval')?.number(0, 65_535);
   return {
     keepAliveMax: keepAlive === undefined || keepAlive === 0 ? undefined : `${keepAlive}s`,
     sysPeriod: sysPeriod === undefined ? undefined : `${sysPeriod}s`,
@@ -219,10 +219,12 @@ function readExpiry(line: ConfLine | undefined): string | number {
 }
 
 /** True if mosquitto would log connections, which it does as notices unless they are disabled. */
-function logsConnections(all: ConfSection): boolean {
+function logsConnections(globalSection: ConfSection): boolean {
   const wordsOf = (name: string): readonly string[] =>
-    all.lines.flatMap(({ option, words }) => (option === name ? words.slice(0, 1) : []));
+    globalSection.lines.flatMap(({ option, words }) => (option === name ? words.slice(0, 1) : []));
   const types = wordsOf('log_type');
   const hasNotices = types.length === 0 || types.includes('notice') || types.includes('all');
-  return all.take('connection_messages')?.flag() !== false && hasNotices && !wordsOf('log_dest').includes('none');
+  return (
+    globalSection.take('connection_messages')?.flag() !== false && hasNotices && !wordsOf('log_dest').includes('none')
+  );
 }

@@ -15,12 +15,12 @@ export class ConfLine {
   /** Whether the line was converted or skipped. Undefined until a converter has decided. */
   outcome: 'taken' | { readonly why: string } | undefined;
 
-  constructor(content: string, place: { readonly file: string; readonly number: number; readonly folder: string }) {
+  constructor(content: string, place: { readonly file: string; readonly number: number; readonly directory: string }) {
     this.option = /^\S*/.exec(content)?.[0] ?? '';
     this.text = content.slice(this.option.length).trim();
     this.#file = place.file;
     this.#lineNumber = place.number;
-    this.#directory = place.folder;
+    this.#directory = place.directory;
   }
 
   /**
@@ -104,7 +104,7 @@ export class ConfSection {
 export async function readConfLines(source: SourceFile, files: SourceFiles): Promise<readonly ConfLine[]> {
   const directory = dirname(source.path);
   const toLines = ({ path: file, text }: SourceFile): ConfLine[] =>
-    Array.from(readLines(text), ([number, content]) => new ConfLine(content, { file, number, folder: directory }));
+    Array.from(readLines(text), ([number, content]) => new ConfLine(content, { file, number, directory: directory }));
   const lines: ConfLine[] = [];
   for (const line of toLines(source)) {
     if (line.option !== 'include_dir') {

@@ -6,7 +6,7 @@ import type { ConfLine, ConfSection } from './mosquitto-lines.js';
 export interface ImportedListener {
   readonly section: ConfSection;
   /** The listener's address, certificates and mount point (a prefix for the topics of its clients). */
-  readonly place: { readonly url: string };
+  readonly endpoint: { readonly url: string };
   /** Who may connect, and with which permissions. */
   readonly access: object;
 }
@@ -22,7 +22,7 @@ export interface ImportedListener {
  */
 export function convertListener(
   section: ConfSection,
-  { shared, all }: { readonly shared: ConfSection; readonly all: ConfSection },
+  { shared: authSection, all: globalSection }: { readonly shared: ConfSection; readonly all: ConfSection },
   note: (text: string) => void,
 ): ImportedListener | undefined {
   const needsCertificate = section.take('require_certificate')?.flag() === true;
@@ -42,14 +42,18 @@ export function convertListener(
   const isLocalOnly = section.take('listener', 'port', 'bind_address') === undefined;
   if (isLocalOnly) note('the file has no listener, so only clients on this machine can connect');
   warnIfDualStack(url, note);
-  const hasPlugin = warnIfPlugin([...shared.lines, ...all.lines], note);
-  const aclFile = shared.take('acl_file')?.path();
+  const hasPlugin = warnIfPlugin([...authSection.lines, ...globalSection.lines], note);
+  const aclFile = authSection.take('acl_file')?.path();
   // If clients log in by certificate, the password options have no effect. They are still read, so that they are not
   // reported as left out, but the result and its notes are discarded.
-  const logins = readLogins(shared, { isLocalOnly, hasPlugin }, authenticatesByCertificate ? () => undefined : note);
+  const logins = readLogins(
+    authSection,
+    { isLocalOnly, hasPlugin },
+    authenticatesByCertificate ? () => undefined : note,
+  );
   return {
     section,
-    place: { url, ...withoutUndefined({ tls, mountPoint }) },
+    endpoint: { url, ...withoutUndefined({ tls, mountPoint }) },
     access: {
       ...(authenticatesByCertificate ? { logins: [{ kind: 'certificate' }] } : logins),
       ...withoutUndefined({ aclFile }),
@@ -145,12 +149,12 @@ function usesCertificateIdentity(section: ConfSection): boolean {
 }
 
 function readLogins(
-  shared: ConfSection,
+  authSection: ConfSection,
   { isLocalOnly, hasPlugin }: { readonly isLocalOnly: boolean; readonly hasPlugin: boolean },
   note: (text: string) => void,
 ): object {
-  const file = shared.take('password_file')?.path();
-  const anonymous = shared.take('allow_anonymous');
+  const file = authSection.take('password_file')?.path();
+  const anonymous = authSection.take('allow_anonymous');
   const allowsAnonymous = anonymous?.flag() ?? isLocalOnly;
   if (hasPlugin && allowsAnonymous) anonymous?.skip('the plugin that limited such clients is missing');
   const anonymousAccess = allowsAnonymous && !hasPlugin ? { allowAnonymous: true } : undefined;

@@ -42,7 +42,7 @@ function convert(source: SourceFile): ImportResult {
   const names = new Set<string>();
   const bridges = listBridges(mqttBridges).flatMap(([sourceName, block]) => {
     const name = allocateName(sourceName || 'bridge', names);
-    return convertBridge(block, { name, folder: dirname(source.path), note: (text) => void notes.add(text) }) ?? [];
+    return convertBridge(block, { name, directory: dirname(source.path), note: (text) => void notes.add(text) }) ?? [];
   });
   if (bridges.length > 0) {
     notes.add('run scalebus apply -f bridges.yaml; the node needs a registry and a data directory');
@@ -71,12 +71,12 @@ function listBridges(mqttBridges: HoconBlock): readonly (readonly [string, Hocon
 interface BridgeContext {
   readonly name: string;
   /** Base directory of relative paths. */
-  readonly folder: string;
+  readonly directory: string;
   readonly note: Note;
 }
 
-function convertBridge(block: HoconBlock, target: BridgeContext): object | undefined {
-  const { name, note } = target;
+function convertBridge(block: HoconBlock, context: BridgeContext): object | undefined {
+  const { name, note } = context;
   if (block.flag('enable') === false) {
     block.skipAll('enable', 'its bridge is disabled');
     return undefined;
@@ -97,7 +97,7 @@ function convertBridge(block: HoconBlock, target: BridgeContext): object | undef
     name,
     server,
     backupServer: unlessEmpty(others),
-    tls: readTls(connection, [server, ...others], target),
+    tls: readTls(connection, [server, ...others], context),
     clientId,
     username: connection.text('username'),
     password: connection.text('password') === undefined ? undefined : toVariable(name, 'password', note),
@@ -139,7 +139,7 @@ function readServers(block: HoconBlock): readonly string[] {
 function readTls(
   block: HoconBlock,
   servers: readonly string[],
-  { name, folder, note }: BridgeContext,
+  { name, directory: folder, note }: BridgeContext,
 ): object | undefined {
   const secure = servers.filter((address) => /^(?:tls|ssl|mqtts)/.test(address));
   if (secure.length === 0) block.skip('ssl', 'no address of its bridge has TLS');

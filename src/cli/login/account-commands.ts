@@ -2,12 +2,12 @@ import { fields, list } from '../../config/kinds.js';
 import { ClusterError } from '../../base/errors.js';
 import { defineCommand, defineGroup, defineNodeCommand } from '../../host/commands/command.js';
 import { anyText, flag } from '../../host/operations/inputs.js';
-import type { Entry } from '../../host/operations/operation.js';
+import type { FeatureEntry } from '../../host/operations/operation.js';
 import { apply, diff } from '../../state/resources/api/resource-changes.js';
 import { permissionFlags } from './login-commands.js';
 
 /** The commands that set passwords. */
-export const accountCommands: readonly Entry[] = [
+export const accountCommands: readonly FeatureEntry[] = [
   defineGroup('account', 'create accounts for the console and MQTT'),
   defineCommand({
     usage: 'account add <name>',

@@ -11,7 +11,7 @@ import {
   type CommandRuntime,
 } from '../../host/commands/command.js';
 import { anyText, flag, json } from '../../host/operations/inputs.js';
-import type { Entry } from '../../host/operations/operation.js';
+import type { FeatureEntry } from '../../host/operations/operation.js';
 import { checkEncrypted, ConsoleClient, openClient } from './console-client.js';
 import { loginPath, readLogin, saveLogin, toConsoleUrl, defaultConsoleUrl } from './saved-login.js';
 
@@ -43,7 +43,7 @@ export const permissionFlags = {
 };
 
 /** The commands for logins and API tokens, with which people and scripts work without the cluster key. */
-export const loginCommands: readonly Entry[] = [
+export const loginCommands: readonly FeatureEntry[] = [
   defineLocalCommand({
     usage: 'login [url]',
     summary: 'log in at a console, so that commands need no key; the password comes from a prompt or standard input',
@@ -52,7 +52,7 @@ export const loginCommands: readonly Entry[] = [
       lifeMs: flag('--expires <TIME>', 'time until the login expires', duration({ defaultValue: '12h' })),
       json,
     }),
-    run: (work, { url = defaultConsoleUrl, user, lifeMs }) => logIn(work, toConsoleUrl(url), user, lifeMs),
+    run: (runtime, { url = defaultConsoleUrl, user, lifeMs }) => logIn(runtime, toConsoleUrl(url), user, lifeMs),
   }),
   defineLocalCommand({ usage: 'logout', summary: 'revoke the token of the login, and delete its file', run: logOut }),
   defineGroup('token', 'create and revoke API tokens for scripts'),
@@ -63,24 +63,24 @@ export const loginCommands: readonly Entry[] = [
       lifeMs: flag('--expires <TIME>', 'time until the token expires', duration({ defaultValue: '30d' })),
       ...permissionFlags,
     }),
-    run: async (work, { label, lifeMs, ...permissions }) => {
+    run: async (runtime, { label, lifeMs, ...permissions }) => {
       const request = { label, lifeMs, ...(Object.keys(permissions).length > 0 && { rights: permissions }) };
       // A person confirms with the password. A script authenticates with `SCALEBUS_TOKEN` and has no password, so a
       // token that it creates expires no later than the script's own token.
       const isInteractiveLogin =
-        work.variable('SCALEBUS_TOKEN') === undefined && readLogin(work.terminal.env) !== undefined;
-      const password = isInteractiveLogin ? await work.terminal.readSecret('Your password') : undefined;
+        runtime.readEnv('SCALEBUS_TOKEN') === undefined && readLogin(runtime.terminal.env) !== undefined;
+      const password = isInteractiveLogin ? await runtime.terminal.readSecret('Your password') : undefined;
       if (password === '') {
         const remedy = 'type it at the prompt, or pipe it to standard input';
         throw new ClusterError('invalid-options', `token create needs the password of your account: ${remedy}`);
       }
-      const created = await work.requestConsole<NewToken>('tokens/create', { ...request, password });
-      work.print(created, created.token);
+      const created = await runtime.requestConsole<NewToken>('tokens/create', { ...request, password });
+      runtime.print(created, created.token);
       for (const permission of created.missingRights ?? []) {
-        work.terminal.note(`warning: --${permission} has no effect until ${created.user} has that permission too`);
+        runtime.terminal.note(`warning: --${permission} has no effect until ${created.user} has that permission too`);
       }
       const parentExpiryNote = created.parent === undefined ? '' : `, or with token ${created.parent}`;
-      work.hint(
+      runtime.hint(
         `token ${created.id} ends at ${timeToText(created.expiresMs)}${parentExpiryNote}; it is not shown again`,
       );
     },
@@ -88,16 +88,18 @@ export const loginCommands: readonly Entry[] = [
   defineNodeCommand({
     usage: 'token ls',
     summary: 'list the tokens',
-    run: async (work) => {
-      for (const one of await work.requestConsole<readonly TokenInfo[]>('tokens')) work.print(one, tokenToLine(one));
+    run: async (runtime) => {
+      for (const one of await runtime.requestConsole<readonly TokenInfo[]>('tokens')) {
+        runtime.print(one, tokenToLine(one));
+      }
     },
   }),
   defineNodeCommand({
     usage: 'token revoke <id>',
     summary: 'revoke a token and close everything that it has open',
-    run: async (work, { id }) => {
-      await work.requestConsole('tokens/revoke', { id: idOf(id) });
-      work.print({ revoked: idOf(id) }, `revoked ${idOf(id)}`);
+    run: async (runtime, { id }) => {
+      await runtime.requestConsole('tokens/revoke', { id: idOf(id) });
+      runtime.print({ revoked: idOf(id) }, `revoked ${idOf(id)}`);
     },
   }),
 ];

@@ -90,7 +90,7 @@ export class DevDevices {
 async function readFleets(stamp: string) {
   const exported = readField(await importModule(layout.simulation, stamp), 'default');
   try {
-    return read(fleetFields, exported, { of: 'its default export' });
+    return read(fleetFields, exported, { ownerName: 'its default export' });
   } catch (cause) {
     throw moduleError(layout.simulation, withoutCode(errorText(cause)), cause);
   }

@@ -5,7 +5,7 @@ import { startGraceMs } from '../../base/time/start-grace.js';
 import type { GuestCommandRuntime } from '../../host/commands/command.js';
 import type { Terminal } from '../../host/commands/terminal.js';
 import { connectGuest } from '../../node/guests/connect-guest.js';
-import { createWork } from '../command-work.js';
+import { createCommandRuntime } from '../command-work.js';
 import { checkPorts, type NodePlan, readNodePlan } from './node-plan.js';
 import { checkInChildProcess, NodeProcess } from './node-process.js';
 
@@ -73,7 +73,7 @@ export class DevNodes {
     // Hide the user's login and variables, which may belong to another cluster.
     const terminal = { ...this.#terminal, env: {} };
     const connect: typeof connectGuest = (options) => connectGuest({ ...options, ...withoutUndefined({ key, tls }) });
-    await createWork(
+    await createCommandRuntime(
       { terminal, connect },
       { node: node.address, timeoutMs: requestTimeoutMs, json: false },
       [],

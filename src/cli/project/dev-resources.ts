@@ -33,7 +33,7 @@ export async function applyResources(
   }
   // `drafts` has the resources of the files by id. Their digests are not needed, so the hash function is a stub.
   const { drafts } = await readSources(sources, () => '');
-  for (const { id } of (await call(resourceWires.get, {})).filter((one) => mayBeOfProject(one))) {
+  for (const { id } of (await call(resourceWires.get, {})).filter((one) => mayComeFromProject(one))) {
     if (!drafts.has(id)) terminal.line(`${id} is in no file, and runs on. To end it: npx scalebus delete ${id}`);
   }
 }
@@ -43,7 +43,7 @@ export async function applyResources(
  * tenant only with a `tenant` field. If a tenant's resource has no such field in its source text, the tenant has
  * applied it through its own login.
  */
-export function mayBeOfProject({ id, text }: Pick<ResourceInfo, 'id' | 'text'>): boolean {
+export function mayComeFromProject({ id, text }: Pick<ResourceInfo, 'id' | 'text'>): boolean {
   return tenantOf(id) === undefined || /\btenant["']?\s*:/.test(text);
 }
 

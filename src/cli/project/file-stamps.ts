@@ -34,9 +34,9 @@ function fingerprintOfPath(path: string, depth: number): string {
  * Detects, by polling, which parts of a project were saved, so that `scalebus dev` can apply them. A *part* is a named
  * group of paths, such as the resources or one config file.
  */
-export class SavedParts {
+export class SaveDetector {
   /** For each part, its fingerprint at the last reported change and at the last poll. */
-  readonly #fingerprints = new Map<string, { readonly taken: string; readonly seen: string }>();
+  readonly #fingerprints = new Map<string, { readonly reported: string; readonly lastPolled: string }>();
 
   /**
    * Returns true once for each change, as soon as two consecutive calls see the same files. A file that an editor has
@@ -44,9 +44,12 @@ export class SavedParts {
    */
   consumeChange(part: string, paths: readonly string[]): boolean {
     const fingerprint = fingerprintOf(paths);
-    const { taken, seen } = this.#fingerprints.get(part) ?? { taken: fingerprint, seen: fingerprint };
+    const { reported: taken, lastPolled: seen } = this.#fingerprints.get(part) ?? {
+      reported: fingerprint,
+      lastPolled: fingerprint,
+    };
     const isSaved = fingerprint !== taken && fingerprint === seen;
-    this.#fingerprints.set(part, { taken: isSaved ? fingerprint : taken, seen: fingerprint });
+    this.#fingerprints.set(part, { reported: isSaved ? fingerprint : taken, lastPolled: fingerprint });
     return isSaved;
   }
 }

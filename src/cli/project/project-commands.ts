@@ -14,8 +14,8 @@ export const projectCommands = [
         choice([1, 3], { defaultValue: 1 }),
       ),
     }),
-    // `noAddress` documents why the command has no endpoint in the HTTP API.
-    noAddress: 'It needs no node.',
+    // `whyNoEndpoint` documents why the command has no endpoint in the HTTP API.
+    whyNoEndpoint: 'It needs no node.',
     run: async ({ terminal }, { nodes }) => {
       const { initProject } = await import('./init-project.js');
       for (const line of initProject('.', nodes)) terminal.line(line);
@@ -24,7 +24,7 @@ export const projectCommands = [
   defineLocalCommand({
     usage: 'dev',
     summary: 'run this project with simulated devices, and apply files as you save them',
-    noAddress: 'It starts nodes on this machine.',
+    whyNoEndpoint: 'It starts nodes on this machine.',
     run: async ({ terminal }) => (await import('./run-dev.js')).runDev(terminal),
   }),
 ];

@@ -14,7 +14,7 @@ import { toAlarmLine } from './alarm-line.js';
 import { DevDevices } from './dev-devices.js';
 import { DevNodes } from './dev-nodes.js';
 import { applyResources } from './dev-resources.js';
-import { SavedParts } from './file-stamps.js';
+import { SaveDetector } from './file-stamps.js';
 import { findNodeFiles, layout } from './project-layout.js';
 
 const pollIntervalMs = 250;
@@ -71,7 +71,7 @@ class RunningProject {
   readonly #terminal: Terminal;
   readonly #nodes: DevNodes;
   readonly #devices = new DevDevices();
-  readonly #changeDetector = new SavedParts();
+  readonly #changeDetector = new SaveDetector();
   /** Config files whose nodes have not restarted since the last save, because of an error. */
   readonly #filesAwaitingRestart = new Set<string>();
 
@@ -103,14 +103,15 @@ class RunningProject {
    * changed, and all nodes must if the code of the services has.
    */
   #detectChanges() {
-    const saved = this.#changeDetector;
-    const hasServices = saved.consumeChange('services', [layout.services]);
+    const detector = this.#changeDetector;
+    const servicesChanged = detector.consumeChange('services', [layout.services]);
     return {
-      nodes: this.#files.filter((file) => saved.consumeChange(file, [file]) || hasServices),
+      nodes: this.#files.filter((file) => detector.consumeChange(file, [file]) || servicesChanged),
       hasOtherNodes:
-        saved.consumeChange('nodes', [layout.node, layout.nodes]) && String(findNodeFiles('.')) !== String(this.#files),
-      hasResources: saved.consumeChange('resources', [layout.resources, layout.secrets]),
-      hasSimulation: saved.consumeChange('simulation', [layout.simulation]),
+        detector.consumeChange('nodes', [layout.node, layout.nodes]) &&
+        String(findNodeFiles('.')) !== String(this.#files),
+      hasResources: detector.consumeChange('resources', [layout.resources, layout.secrets]),
+      hasSimulation: detector.consumeChange('simulation', [layout.simulation]),
     };
   }
 
@@ -144,7 +145,7 @@ class RunningProject {
     const waitWhileStarting = async (): Promise<boolean> => this.#nodes.isStarting && this.#pause(pollIntervalMs);
     return this.#runAndReport(
       () => 'The resources that were applied before run on.',
-      () => this.#withCluster((work) => applyResources(work, codeKey, waitWhileStarting)),
+      () => this.#withCluster((runtime) => applyResources(runtime, codeKey, waitWhileStarting)),
     );
   }
 
@@ -152,12 +153,12 @@ class RunningProject {
     const brokers = this.#nodes.all.flatMap((node) => node.brokers);
     return this.#runAndReport(
       () => 'The simulated devices do not follow their file.',
-      () => this.#withCluster((work) => this.#devices.update(work, brokers)),
+      () => this.#withCluster((runtime) => this.#devices.update(runtime, brokers)),
     );
   }
 
   /** Runs `run` with a connection to one of the nodes, and retries while the cluster is unavailable. */
-  #withCluster(run: (work: GuestCommandRuntime) => Promise<void>): Promise<void> {
+  #withCluster(run: (runtime: GuestCommandRuntime) => Promise<void>): Promise<void> {
     const { clock, signal } = this.#terminal;
     const plan: RetryPlan = {
       budget: 'dev',

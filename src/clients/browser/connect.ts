@@ -62,7 +62,7 @@ function toSocketUrl(url: string): string {
 }
 
 const backoff: Backoff = { backoffMs: 250, backoffMaxMs: 10_000 };
-const random = { below: (bound: number): number => Math.floor(Math.random() * bound) };
+const jitterRandom = { below: (bound: number): number => Math.floor(Math.random() * bound) };
 
 /**
  * The browser client after its first successful login. It uses one `SocketLink` at a time, and replaces it when it
@@ -218,7 +218,7 @@ class Client implements BrowserClient {
       this.#close(error);
       return;
     }
-    const pauseMs = retryDelayMs(backoff, this.#failures++, random);
+    const pauseMs = retryDelayMs(backoff, this.#failures++, jitterRandom);
     this.#timer = setTimeout(() => this.#runUserCode(() => this.#reconnect()), pauseMs);
     if (this.state === 'connected') this.#setState('reconnecting', error);
   }

@@ -141,12 +141,12 @@ export class ClientWorker {
   }
 
   /**
-   * Sends an update. If the lease turns out to be lost, or may be, it aborts `abort`, which cancels the handler or
+   * Sends an update. If the lease turns out to be lost, or may be, it aborts `controller`, which cancels the handler or
    * closes the connection. Reports errors instead of rejecting.
    */
-  async #sendUpdate(update: TaskUpdate, abort: AbortController): Promise<void> {
+  async #sendUpdate(update: TaskUpdate, controller: AbortController): Promise<void> {
     try {
-      if ((await this.#sendWithRetries(update)) !== 'held') abort.abort(lostError());
+      if ((await this.#sendWithRetries(update)) !== 'held') controller.abort(lostError());
     } catch (error) {
       this.#report(error);
     }

@@ -9,7 +9,7 @@ interface HandlerInfo {
   readonly isEvent: boolean;
   readonly isController: boolean;
   /** True if the options of the module explicitly enable enhancers for handlers. */
-  readonly isIntended: boolean;
+  readonly isExplicitlyEnabled: boolean;
 }
 
 const advice =
@@ -26,8 +26,8 @@ export class EnhancerHints {
   readonly #methodErrors = new WeakSet<Error>();
   #hasWarned = false;
 
-  constructor(subject: HandlerInfo) {
-    this.#handler = subject;
+  constructor(handler: HandlerInfo) {
+    this.#handler = handler;
   }
 
   /**
@@ -36,7 +36,7 @@ export class EnhancerHints {
    * failure, so this line is the user's only clue.
    */
   announce(): void {
-    const { title, isController, isIntended } = this.#handler;
+    const { title, isController, isExplicitlyEnabled: isIntended } = this.#handler;
     if (isController && !isIntended) {
       this.#logger.log(`a guard, interceptor, pipe or filter runs for ${title}: ${advice}`);
     }
@@ -80,12 +80,13 @@ export class EnhancerHints {
 
   /** Handles an error that came out of the handler and its enhancers, and warns if an enhancer threw it. */
   onFailure(error: unknown): void {
-    const { title, isEvent, isController, isIntended } = this.#handler;
+    const { title, isEvent, isController, isExplicitlyEnabled: isIntended } = this.#handler;
     if (isIntended || !(error instanceof Error) || this.#methodErrors.has(error)) return;
     // A provider that is not a controller has no HTTP routes, so its enhancers must have been written for cluster
     // calls. If one refuses a call with an `HttpException` or a `ClusterError`, it works as intended.
-    const isRefusal = !isEvent && !isController && (error instanceof HttpException || error instanceof ClusterError);
-    if (!isRefusal) this.#warn(`a guard, interceptor, pipe or filter of ${title} has thrown`, error);
+    const isDeliberateRefusal =
+      !isEvent && !isController && (error instanceof HttpException || error instanceof ClusterError);
+    if (!isDeliberateRefusal) this.#warn(`a guard, interceptor, pipe or filter of ${title} has thrown`, error);
   }
 
   #warn(text: string, error: unknown): void {

@@ -48,12 +48,14 @@ export class Enhancers {
   /** The option `enhancers`, if the program has given it. */
   readonly #isEnabled: boolean | undefined;
 
-  constructor(creator: ExternalContextCreator, hasGlobal: boolean, isEnabled: boolean | undefined) {
+  constructor(creator: ExternalContextCreator, runsGlobalEnhancers: boolean, isEnabled: boolean | undefined) {
     // NestJS has no switch for global enhancers. It reads them from the container's `applicationConfig`, so hide that
     // field to disable them.
     const container = Reflect.get(creator, 'container');
-    this.#container = hasGlobal ? container : Object.create(container, { applicationConfig: { value: undefined } });
-    this.#runsGlobalEnhancers = hasGlobal;
+    this.#container = runsGlobalEnhancers
+      ? container
+      : Object.create(container, { applicationConfig: { value: undefined } });
+    this.#runsGlobalEnhancers = runsGlobalEnhancers;
     this.#isEnabled = isEnabled;
   }
 
@@ -69,7 +71,7 @@ export class Enhancers {
       title: `${instance.constructor.name}.${String(target.name)}`,
       isEvent: target.form === 'event',
       isController: Reflect.hasMetadata(controllerKey, instance.constructor),
-      isIntended: this.#runsGlobalEnhancers || this.#isEnabled === true,
+      isExplicitlyEnabled: this.#runsGlobalEnhancers || this.#isEnabled === true,
     });
     hints.announce();
     const run = this.#createPipeline(target, hints);

@@ -50,12 +50,12 @@ export function permissionsToGrants(permissions: Rights, labelsOf: (device: stri
     serve: findNameGrant(permissions.serve),
     follow: findNameGrant(permissions.follow),
     // `manage` implies these permissions, so an administrator can create a token that has only them.
-    append: manages('streams') ? always : findProgramGrant(permissions.append, isSystemStream),
+    append: manages('streams') ? always : findNonSystemGrant(permissions.append, isSystemStream),
     start: manages('registry') ? always : findNameGrant(permissions.start),
     work: manages('registry') ? always : findNameGrant(permissions.work),
     consume: findConsumeGrant(permissions.consume),
     provide: findNameGrant(permissions.provide),
-    join: findProgramGrant(permissions.join, isSystemGroup),
+    join: findNonSystemGrant(permissions.join, isSystemGroup),
     view: findNameGrant([...permissions.view, ...permissions.manage]),
     manage,
     // The actions of an edge: open its link, publish over it, and store records in this cluster's streams.
@@ -98,9 +98,9 @@ export function hasAllPermissions(after: Rights, before: Rights): boolean {
     after.devices.length === 0 || (before.devices.length > 0 && includesAll(after.devices, before.devices));
   // Without a `speak` list, an account may act for any device on whose topics it may publish. The two forms cannot be
   // compared, so a switch between them counts as a loss.
-  const keepsSpeak =
+  const keepsRepresentedDevices =
     before.speak === undefined ? after.speak === undefined : includesAll(after.speak ?? [], before.speak);
-  return keepsLists && keepsDevices && keepsSpeak && (mayBeEdge(after) || !mayBeEdge(before));
+  return keepsLists && keepsDevices && keepsRepresentedDevices && (mayBeEdge(after) || !mayBeEdge(before));
 }
 
 const messagingPermissions = ['publish', 'subscribe', 'request', 'answer', 'call', 'serve', 'follow'] as const;
@@ -131,13 +131,16 @@ function findNameGrant(names: readonly string[] = []): ((name: string) => boolea
  * Like `findNameGrant`, but `*` excludes the streams and groups of built-in features. With access to those, a program
  * could forge readings or take the events of a rule.
  */
-function findProgramGrant(names: readonly string[] | undefined, isSystem: (name: string) => boolean): Grants['append'] {
+function findNonSystemGrant(
+  names: readonly string[] | undefined,
+  isSystem: (name: string) => boolean,
+): Grants['append'] {
   return names?.includes('*') === true ? (name) => !isSystem(name) || names.includes(name) : findNameGrant(names);
 }
 
 /** The subject is `stream/consumer`. The permission may name that consumer, or its whole stream. */
 function findConsumeGrant(names: readonly string[] = []): Grants['consume'] {
-  const hasStream = findProgramGrant(names, isSystemStream);
+  const hasStream = findNonSystemGrant(names, isSystemStream);
   return hasStream && ((name) => names.includes(name) || hasStream(name.replace(/\/[^/]*$/, '')));
 }
 

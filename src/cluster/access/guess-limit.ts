@@ -29,7 +29,7 @@ export interface LoginAttempt {
    * Set if the login may look up the secret by client id, and accept any account name. An attacker could then evade the
    * per-account limits by changing the account name with each guess, so the same limits also apply to the client id.
    */
-  readonly isClientName?: boolean;
+  readonly countsByClientId?: boolean;
   /** If given, repeats of the same wrong secret count once. Only a short hash of a wrong secret is stored. */
   readonly secret?: Uint8Array | undefined;
 }
@@ -54,7 +54,7 @@ export interface GuessLimitDeps {
 /** Adapts the result type of a credential check for `GuessLimit.guard`. */
 export interface ResultAdapter<Result> {
   /** Whether the secret was correct, or `undefined` if the result says nothing about it. */
-  readonly isRight: (result: Result) => boolean | undefined;
+  readonly isSecretCorrect: (result: Result) => boolean | undefined;
   /**
    * Creates the result for a throttled login. `isExpired` is true if its secret is an expired token. The client must
    * then be told that the token is invalid, and not that it is throttled, so that it fetches a new one.
@@ -101,7 +101,7 @@ interface CounterKeys {
    * Present with `isClientName`: hashes of the client id alone, and together with the address. Unlike the key `client`,
    * they do not include the account. They are small integers to save memory, because every successful login stores one.
    */
-  readonly id: { readonly name: number; readonly pair: number } | undefined;
+  readonly clientId: { readonly alone: number; readonly withAddress: number } | undefined;
 }
 
 /**
@@ -141,10 +141,10 @@ export class GuessLimit {
   /** Pairs and clients that have logged in successfully. */
   readonly #successfulLogins = new BoundedMap<string, true>(successfulLoginsMax);
   /** Wrong secrets per client id. This field and the next three are the second set of counters, for `isClientName`. */
-  readonly #failuresById = new MinuteCounts<number>();
-  readonly #failuresByIdPair = new MinuteCounts<number>();
-  readonly #wrongIdSecrets = new BoundedMap<string, true>(countersMax);
-  readonly #successfulIdPairs = new BoundedMap<number, true>(successfulLoginsMax);
+  readonly #failuresByClientId = new MinuteCounts<number>();
+  readonly #failuresByClientIdAndAddress = new MinuteCounts<number>();
+  readonly #wrongSecretsOfClientIds = new BoundedMap<string, true>(countersMax);
+  readonly #successfulClientIds = new BoundedMap<number, true>(successfulLoginsMax);
   readonly #auditLimit = new WindowLimit(auditPerMinuteMax, minuteMs);
   /** Limits the audit log entries for throttled logins to one per pair and minute. */
   readonly #auditedThrottles = new KeyLimit(minuteMs, countersMax);
@@ -185,17 +185,17 @@ export class GuessLimit {
   }
 
   #recordResult(login: LoginAttempt, keys: CounterKeys, isCorrect: boolean): void {
-    const { address, account, pair, client, id } = keys;
+    const { address, account, pair, client, clientId: id } = keys;
     if (isCorrect) {
       this.#successfulLogins.set(pair, true);
       if (client !== undefined) this.#successfulLogins.set(client, true);
-      if (id !== undefined) this.#successfulIdPairs.set(id.pair, true);
+      if (id !== undefined) this.#successfulClientIds.set(id.withAddress, true);
       return;
     }
     this.#countRefusal(login.way, 'wrong');
     const now = this.#deps.clock.now();
     const secretKey = login.secret && this.#secretKey(login, keys);
-    if (id !== undefined) this.#countForId(id, secretKey, now);
+    if (id !== undefined) this.#countForClientId(id, secretKey, now);
     // A repeated wrong secret is audited at most once a minute, and is not counted as a guess again.
     const auditedAt = secretKey === undefined ? undefined : this.#wrongSecrets.get(secretKey);
     if (auditedAt !== undefined && now < auditedAt + minuteMs) return;
@@ -215,21 +215,25 @@ export class GuessLimit {
    * Counts a wrong secret for a client id. A secret that was already wrong for another client is a new guess for this
    * one.
    */
-  #countForId({ name, pair }: NonNullable<CounterKeys['id']>, secretKey: string | undefined, nowMs: number): void {
+  #countForClientId(
+    { alone: name, withAddress: pair }: NonNullable<CounterKeys['clientId']>,
+    secretKey: string | undefined,
+    nowMs: number,
+  ): void {
     if (secretKey !== undefined) {
       const key = `${pair} ${secretKey}`;
-      if (this.#wrongIdSecrets.has(key)) return;
-      this.#wrongIdSecrets.set(key, true);
+      if (this.#wrongSecretsOfClientIds.has(key)) return;
+      this.#wrongSecretsOfClientIds.set(key, true);
     }
-    this.#failuresByIdPair.add(pair, nowMs);
-    this.#failuresById.add(name, nowMs);
+    this.#failuresByClientIdAndAddress.add(pair, nowMs);
+    this.#failuresByClientId.add(name, nowMs);
   }
 
   /** Runs a credential check, unless the login is throttled, and records its result. */
   async guard<Result>(
     login: LoginAttempt,
     check: () => Result | Promise<Result>,
-    { isRight, held }: ResultAdapter<Result>,
+    { isSecretCorrect: isRight, held }: ResultAdapter<Result>,
   ): Promise<Result> {
     const keys = this.#toKeys(login);
     if (!this.#allows(login, keys)) return held(keys.isExpired);
@@ -248,25 +252,29 @@ export class GuessLimit {
   /** Returns the key of the throttled pair, or `undefined` if the attempt may proceed. */
   #findThrottledKey(login: LoginAttempt, keys: CounterKeys): string | undefined {
     if (!this.#hasCapacity(keys) && !this.#isRepeated(login, keys)) return keys.pair;
-    const { id } = keys;
-    if (id === undefined || this.#hasCapacityForId(id, keys)) return undefined;
+    const { clientId: id } = keys;
+    if (id === undefined || this.#hasCapacityForClientId(id, keys)) return undefined;
     const isRepeated =
-      login.secret !== undefined && this.#wrongIdSecrets.has(`${id.pair} ${this.#secretKey(login, keys)}`);
-    return isRepeated ? undefined : String(id.pair);
+      login.secret !== undefined &&
+      this.#wrongSecretsOfClientIds.has(`${id.withAddress} ${this.#secretKey(login, keys)}`);
+    return isRepeated ? undefined : String(id.withAddress);
   }
 
   /**
    * Checks the limits per client id. Two accounts can use the same client id, for example in two tenants. So a client
    * that has logged in before with its account is exempt, or the failures of the other account could lock it out.
    */
-  #hasCapacityForId({ name, pair }: NonNullable<CounterKeys['id']>, { address, client }: CounterKeys): boolean {
+  #hasCapacityForClientId(
+    { alone: name, withAddress: pair }: NonNullable<CounterKeys['clientId']>,
+    { address, client }: CounterKeys,
+  ): boolean {
     if (client !== undefined && this.#successfulLogins.has(client)) return true;
     const now = this.#deps.clock.now();
-    const pairFailures = this.#failuresByIdPair.get(pair, now);
-    if (this.#successfulIdPairs.has(pair)) return pairFailures < pairMax.usual;
+    const pairFailures = this.#failuresByClientIdAndAddress.get(pair, now);
+    if (this.#successfulClientIds.has(pair)) return pairFailures < pairMax.usual;
     return hasCapacityForNewPair(
       pairFailures,
-      this.#failuresById.get(name, now),
+      this.#failuresByClientId.get(name, now),
       this.#failuresByAddress.get(address, now),
     );
   }
@@ -295,7 +303,7 @@ export class GuessLimit {
     return `${pair} ${hashBytes(secret, hashText(account, this.#seed))}`;
   }
 
-  #toKeys({ way, remote, account: name, client, isClientName, secret }: LoginAttempt): CounterKeys {
+  #toKeys({ way, remote, account: name, client, countsByClientId: isClientName, secret }: LoginAttempt): CounterKeys {
     const isExpired = secret !== undefined && findTokenExpiryMs(secret) <= majorityMs(this.#deps.clock);
     const expiredSuffix = isExpired ? ' expired' : '';
     const address = remoteToSource(remote) + expiredSuffix;
@@ -310,7 +318,7 @@ export class GuessLimit {
       client: client === undefined ? client : `${pair} ${hashText(client, this.#seed)}`,
       isExpired,
       // Dropping two bits makes the hashes small integers, which V8 stores without allocating.
-      id: id === undefined ? id : { name: id >>> 2, pair: hashText(address, id) >>> 2 },
+      clientId: id === undefined ? id : { alone: id >>> 2, withAddress: hashText(address, id) >>> 2 },
     };
   }
 

@@ -101,32 +101,32 @@ export class HeapBackstop {
    * Stored data, such as MQTT sessions, does not count as growth, because closing connections would not free it.
    */
   #onHeapReading({ liveBytes, limitBytes }: HeapReading): void {
-    const share = liveBytes / limitBytes;
+    const usedShare = liveBytes / limitBytes;
     const shareWithoutStored = (liveBytes - this.#deps.findStoredBytes()) / limitBytes;
-    const change = shareWithoutStored - this.#baselineShare;
-    if (share < fullShare) {
+    const growth = shareWithoutStored - this.#baselineShare;
+    if (usedShare < fullShare) {
       this.#stage = 'nothing';
       this.#baselineShare = shareWithoutStored;
       return;
     }
-    const hasHelped = this.#stage === 'closed' && change <= -changeShare;
-    if (change >= changeShare || hasHelped || share >= lastResortShare) {
+    const hasHelped = this.#stage === 'closed' && growth <= -changeShare;
+    if (growth >= changeShare || hasHelped || usedShare >= lastResortShare) {
       this.#baselineShare = shareWithoutStored;
-      this.#escalate(share, hasHelped);
+      this.#escalate(usedShare, hasHelped);
     } else if (this.#baselineShare === Infinity) this.#baselineShare = shareWithoutStored;
   }
 
-  #escalate(share: number, hasHelped: boolean): void {
+  #escalate(usedShare: number, hasHelped: boolean): void {
     const previousStage = this.#stage;
     // If closing has not helped, the charges do not show where the memory is, so select all owners.
     const includesAllOwners =
-      share >= lastResortShare && previousStage === 'closed' && !hasHelped && this.#connectionsToClose.size === 0;
+      usedShare >= lastResortShare && previousStage === 'closed' && !hasHelped && this.#connectionsToClose.size === 0;
     const owners = this.#findOwners(includesAllOwners);
     const now = this.#deps.clock.now();
     if (now >= this.#refusedUntilMs) this.#refusedOwners.clear();
     this.#refusedUntilMs = now + refusalDurationMs;
     for (const { owner } of owners) this.#refusedOwners.add(owner);
-    this.#stage = previousStage === 'nothing' && share < urgentShare ? 'refused' : 'closed';
+    this.#stage = previousStage === 'nothing' && usedShare < urgentShare ? 'refused' : 'closed';
     if (this.#stage === 'refused') return;
     this.#selectForClosing(owners, previousStage === 'closed' ? 0.5 : 0.25);
     if (!this.#isClosing) this.#closeNextBatch();

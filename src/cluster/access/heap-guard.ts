@@ -27,14 +27,14 @@ export interface HeldBytes {
    * Bytes of the device records that remain after the logins that created them have disconnected. They are not part of
    * `all`. Some may have been freed already, so they are counted only as far as the measured heap confirms them.
    */
-  readonly left: number;
+  readonly leftover: number;
 }
 
 /** The fraction of their capacity that the owners use; 1 means full. */
 export interface HeapShares {
   readonly used: number;
   /** Like `used`, plus the reserve for the stored data of a failed node. */
-  readonly withCopies: number;
+  readonly withReserve: number;
 }
 
 /**
@@ -43,13 +43,13 @@ export interface HeapShares {
  */
 export function findHeapShares(
   { liveBytes, limitBytes, isOld }: HeapReading,
-  { all, stored, left }: HeldBytes,
+  { all, stored, leftover: left }: HeldBytes,
 ): HeapShares {
   const ownersBytes = Math.max(all, Math.min(liveBytes, all + left));
   // An old reading may include garbage, so it is no evidence that the rest of the process uses anything.
   const otherBytes = isOld === true ? 0 : Math.max(0, liveBytes - ownersBytes);
   const capacity = Math.max(limitBytes - otherBytes, findOwnerBytesMin(limitBytes));
-  return { used: ownersBytes / capacity, withCopies: (ownersBytes + stored) / capacity };
+  return { used: ownersBytes / capacity, withReserve: (ownersBytes + stored) / capacity };
 }
 
 /**

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../base/errors.js';
-import { toLiveBytes } from '../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../base/heap-bytes.js';
 
 /**
  * Size of the unprocessed items above which the caller stops reading from a producer on this node. A link to a producer
@@ -14,9 +14,9 @@ export interface ItemCapacity {
   /** Maximum bytes that one stream may hold, not counting its newest item. */
   readonly bytesMax: number;
   /** Charges bytes until the returned function is called. Throws `overloaded`. */
-  readonly open: (bytes: number) => () => void;
-  /** Like `open`, but never refuses. */
-  readonly keep: (bytes: number) => () => void;
+  readonly charge: (bytes: number) => () => void;
+  /** Like `charge`, but never refuses. */
+  readonly forceCharge: (bytes: number) => () => void;
 }
 
 /**
@@ -30,7 +30,7 @@ export type RetainedItems = 'last' | 'all';
  * cannot fill the heap of the node. The estimated size of the items is *charged* to the reader's login, which means
  * that it counts against that login's memory budget.
  *
- * `Usage.holdItems` creates one per stream. The caller calls `add` when an item arrives and `finish` when the reader
+ * `Usage.holdItems` creates one per stream. The caller calls `add` when an item arrives and `markProcessed` when the reader
  * has processed it, pauses a local source while `isFull`, and calls `close` at the end.
  */
 export class HeldItems {
@@ -61,14 +61,14 @@ export class HeldItems {
     if (this.#pendingBytes + this.#retainedBytes > bytesMax) {
       throw new ClusterError('overloaded', 'the items that wait for this reader take too much of the heap');
     }
-    const bytes = toLiveBytes(item, 2 * bytesMax, true);
+    const bytes = estimateMutableBytes(item, 2 * bytesMax, true);
     this.#setCharge(this.#pendingBytes + this.#retainedBytes + bytes);
     this.#pending.push(bytes);
     this.#pendingBytes += bytes;
   }
 
   /** Marks the oldest item as processed. */
-  finish(): void {
+  markProcessed(): void {
     const bytes = this.#pending.shift() ?? 0;
     this.#pendingBytes -= bytes;
     this.#retainedBytes = this.#retained === 'last' ? bytes : this.#retainedBytes + bytes;
@@ -90,10 +90,10 @@ export class HeldItems {
     this.#chargedBytes = needed;
     if (needed === 0) return;
     try {
-      this.#release = needed > before ? this.#capacity.open(needed) : this.#capacity.keep(needed);
+      this.#release = needed > before ? this.#capacity.charge(needed) : this.#capacity.forceCharge(needed);
     } catch (error) {
       this.#chargedBytes = before;
-      if (before > 0) this.#release = this.#capacity.keep(before);
+      if (before > 0) this.#release = this.#capacity.forceCharge(before);
       throw error;
     }
   }

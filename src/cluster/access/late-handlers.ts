@@ -1,5 +1,5 @@
 import { ClusterError } from '../../base/errors.js';
-import { toLiveBytes } from '../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../base/heap-bytes.js';
 import { shareOfHeap } from '../../base/heap-table.js';
 import { smallBytes } from './open-requests.js';
 
@@ -69,7 +69,7 @@ export class LateHandlers {
   }
 
   #estimateInputBytes({ input, isBuiltIn }: LateWork, bytesMax: number): number {
-    return toLiveBytes(input, bytesMax, !isBuiltIn);
+    return estimateMutableBytes(input, bytesMax, !isBuiltIn);
   }
 
   /** This is a separate method, so that the returned closure retains neither the run nor its input. */

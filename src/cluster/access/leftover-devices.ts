@@ -14,7 +14,7 @@ const shardCount = 256;
 /** The devices that were seen in one period of `forgetMs`. */
 interface Period {
   /** Bitmap of the devices seen, indexed by a hash of owner and device. */
-  marks: Uint8Array | undefined;
+  seenBitmap: Uint8Array | undefined;
   bytes: number;
   readonly owners: Map<string, { bytes: number; count: number }>;
 }
@@ -71,12 +71,12 @@ export class LeftoverDevices {
   markSeen(owner: string, device: string, bytes: number): void {
     const hash = hashText(device, hashText(owner));
     const [at, bit] = [(hash >>> 3) % bitmapBytes, 1 << (hash & 7)];
-    const marks = (this.#recent.marks ??= new Uint8Array(bitmapBytes));
+    const marks = (this.#recent.seenBitmap ??= new Uint8Array(bitmapBytes));
     if (((marks[at] ?? 0) & bit) !== 0) return;
     marks[at] = (marks[at] ?? 0) | bit;
     adjustPeriod(this.#recent, owner, bytes, 1);
     // A device that was also seen in the earlier period moves to the recent one, so that it counts once.
-    if (((this.#earlier.marks?.[at] ?? 0) & bit) !== 0) adjustPeriod(this.#earlier, owner, bytes, -1);
+    if (((this.#earlier.seenBitmap?.[at] ?? 0) & bit) !== 0) adjustPeriod(this.#earlier, owner, bytes, -1);
   }
 
   /** Charges a registered device to its owner. `device` is the cluster-wide name. */
@@ -127,7 +127,7 @@ export class LeftoverDevices {
 }
 
 function createPeriod(): Period {
-  return { marks: undefined, bytes: 0, owners: new Map() };
+  return { seenBitmap: undefined, bytes: 0, owners: new Map() };
 }
 
 function adjustPeriod(period: Period, owner: string, bytes: number, sign: 1 | -1): void {

@@ -32,7 +32,7 @@ export class LiveAccess implements Access {
   readonly labels: DeviceLabels = new DeviceLabels();
   readonly topics: ClusterTopics = new ClusterTopics();
   hasHistory = mayHaveHistory;
-  readonly #names: Set<string>;
+  readonly #accountNames: Set<string>;
   /**
    * Topic prefixes of the accounts of edges, which are nodes at other sites. A prefix stays after its account is
    * deleted, because that edge's events may still be in flight.
@@ -49,12 +49,12 @@ export class LiveAccess implements Access {
 
   constructor(fixed: FixedAccess) {
     this.fixed = fixed;
-    this.#names = new Set(fixed.accounts);
-    for (const account of this.#names) this.#addPrefix(account);
+    this.#accountNames = new Set(fixed.accounts);
+    for (const account of this.#accountNames) this.#addPrefix(account);
   }
 
   get accounts(): ReadonlySet<string> {
-    return this.#names;
+    return this.#accountNames;
   }
 
   /** Adds or replaces an account. `source` provides its credentials and permissions. */
@@ -63,7 +63,7 @@ export class LiveAccess implements Access {
       this.principalOf(account, 'translates-tenants'),
     );
     this.#runtimeAccounts.set(account, source);
-    this.#names.add(account);
+    this.#accountNames.add(account);
     this.#addPrefix(account);
     if (revocation !== undefined) this.#onChange(account, revocation);
   }
@@ -74,7 +74,7 @@ export class LiveAccess implements Access {
    */
   delete(account: string, late?: LateChange): void {
     if (!this.#runtimeAccounts.delete(account)) return;
-    this.#names.delete(account);
+    this.#accountNames.delete(account);
     this.#onChange(account, { why: 'its account was deleted', keepsSessions: false, late });
   }
 
@@ -91,7 +91,9 @@ export class LiveAccess implements Access {
     else this.#tenants.set(name, tenant);
     const why = tenant?.phase === 'suspended' ? 'its tenant is suspended' : 'its tenant has changed';
     const revocation = { why, keepsSessions: tenant !== undefined, late };
-    for (const account of this.#names) if (readLoginName(account).tenant === name) this.#onChange(account, revocation);
+    for (const account of this.#accountNames) {
+      if (readLoginName(account).tenant === name) this.#onChange(account, revocation);
+    }
     this.#tenantChanges.revoke(name, revocation);
   }
 
@@ -101,7 +103,7 @@ export class LiveAccess implements Access {
 
   findTenantOf(user: string): Tenant | undefined {
     if (this.#tenants.size === 0) return undefined;
-    const name = this.#names.has(user) ? readLoginName(user).tenant : findTenant(user);
+    const name = this.#accountNames.has(user) ? readLoginName(user).tenant : findTenant(user);
     return name === undefined ? undefined : this.#tenants.get(name);
   }
 
@@ -161,7 +163,7 @@ export class LiveAccess implements Access {
     const revoked = this.revocations.signalOf(name);
     const tenant = this.findTenantOf(name);
     const isTenantMissing = tenant === undefined && readLoginName(name).tenant !== undefined;
-    if (!this.#names.has(name) || isTenantMissing) return new Principal({ name, grants: {}, revoked });
+    if (!this.#accountNames.has(name) || isTenantMissing) return new Principal({ name, grants: {}, revoked });
     // A tenant has a `phase` only while it is not active, for example when it is suspended.
     if (this.mustChangePassword(name) || tenant?.phase !== undefined) {
       return new Principal({ name, grants: {}, scope: { tenant }, revoked });
@@ -216,7 +218,7 @@ function findRevocation(
   account: string,
   before: FixedAccess,
   after: FixedAccess,
-  findPermissions: () => Principal,
+  findPrincipal: () => Principal,
 ): Revocation | undefined {
   const why = 'its account has changed';
   if (!before.accounts.has(account)) return { why, keepsSessions: true };
@@ -226,7 +228,7 @@ function findRevocation(
   // If the credentials have changed or a permission was removed, drop the account's delayed MQTT will messages, which
   // someone who has lost access may have set. The broker also checks the stored sessions against the new permissions.
   if (credentialsToText(before) !== credentialsToText(after) || !hasAllPermissions(later, earlier)) {
-    return { why, keepsSessions: true, endsWills: true, findRights: findPermissions };
+    return { why, keepsSessions: true, endsWills: true, findRights: findPrincipal };
   }
   const hasSameQuotas = JSON.stringify(earlier.quotas) === JSON.stringify(later.quotas);
   return hasSameQuotas && hasAllPermissions(earlier, later) ? undefined : { why, keepsSessions: true };

@@ -27,7 +27,7 @@ export interface QueuePressure {
    */
   readonly shares: HeapShares;
   /** The thresholds apply only to owners with at least this many queued bytes. */
-  readonly queuedMin: number;
+  readonly ownerQueuedBytesMin: number;
 }
 
 /** Below this fraction of the memory, the queues of an owner are not considered the cause of a shortage. */
@@ -51,12 +51,15 @@ export function findQueuePressure(memory: MemoryReading, owners: Queues): QueueP
   let largestBytes = 0;
   for (const { queued } of owners) largestBytes = Math.max(largestBytes, queued);
   if (largestBytes < bytesMin) return undefined;
-  const share = memory.residentBytes / memory.limitBytes;
+  const residentShare = memory.residentBytes / memory.limitBytes;
   // Normally publishers are refused some time before messages are dropped. But if something else has already filled the
   // memory, both would begin at the moment when a queue reaches `bytesMin`, and messages in flight would be lost. So
   // `used` is reported as 0 until the queue has grown by a further `reserveShare`, unless the process is about to run
   // out of memory (`lastResortShare`).
-  const isInReserve = Math.min(largestBytes, memory.externalBytes) < bytesMin + memory.limitBytes * reserveShare;
-  const used = isInReserve && share < lastResortShare ? 0 : share;
-  return { shares: { used, withCopies: share + reserveShare }, queuedMin: Math.max(bytesMin, largestBytes / 2) };
+  const isJustOverMinimum = Math.min(largestBytes, memory.externalBytes) < bytesMin + memory.limitBytes * reserveShare;
+  const used = isJustOverMinimum && residentShare < lastResortShare ? 0 : residentShare;
+  return {
+    shares: { used, withReserve: residentShare + reserveShare },
+    ownerQueuedBytesMin: Math.max(bytesMin, largestBytes / 2),
+  };
 }

@@ -24,6 +24,6 @@ export const keyField = converted(
  * the key.
  */
 export function resolveKey(configuredKey: string | Uint8Array, { hash }: KeySources, option = 'key'): Uint8Array {
-  const key = read(keyField, configuredKey, { of: option, path: [option] });
+  const key = read(keyField, configuredKey, { ownerName: option, path: [option] });
   return typeof key === 'string' ? hash(textToBytes(key)) : key;
 }

@@ -144,7 +144,7 @@ export function resolveAccess(
   roles: Roles = {},
   sources: KeySources,
 ): FixedAccess {
-  const checked = read(accessFields, { accounts, roles }, { of: 'createNode' });
+  const checked = read(accessFields, { accounts, roles }, { ownerName: 'createNode' });
   const resolvedAccounts = new Map<string, KnownAccount>();
   for (const [name, configured] of Object.entries(checked.accounts ?? {})) {
     if (!isNodeName(name)) throw optionError('accounts', 'give names of nodes as names', name);
@@ -195,7 +195,7 @@ export function mergePermissions(roles: readonly Role[]): Rights {
   const programEntries = programPermissions
     .map((permission) => [permission, unionOf(permission)] as const)
     .filter(([, values]) => values.length > 0);
-  const quotas = mergeQuotas(roles.map((one) => one.quotas && read(quotaFields, one.quotas, { of: 'quotas' })));
+  const quotas = mergeQuotas(roles.map((one) => one.quotas && read(quotaFields, one.quotas, { ownerName: 'quotas' })));
   return {
     publish: unionOf('publish'),
     subscribe: unionOf('subscribe'),

@@ -45,7 +45,7 @@ export interface PrincipalInfo {
    * Set if the login is an API token. It has the principal that created the token, so that an error can say whether
    * only the token is missing a permission, or its creator too.
    */
-  readonly token?: { readonly id: string; readonly maker: Principal; hasExpired(): boolean };
+  readonly token?: { readonly id: string; readonly creator: Principal; hasExpired(): boolean };
 }
 
 /** The actions whose subject is a single string. */
@@ -61,7 +61,7 @@ export type Permission = { [A in Action]: Subjects[A] extends string ? A : never
  *
  * `allows` makes the decision, in these steps:
  * 1. The principal must not be revoked, and must have a grant for the action.
- * 2. For a tenant, `tenantLimits` translates the subject to the tenant's own names, or rejects it.
+ * 2. For a tenant, `tenantRestrictions` translates the subject to the tenant's own names, or rejects it.
  * 3. `scopeRestrictions` rejects reserved system names and anything outside the scope, which no permission can override.
  * 4. The grant decides about the resulting subject.
  *
@@ -116,7 +116,7 @@ export class Principal {
     const grant: ((subject: Subjects[A]) => boolean) | undefined = this.#grants[action];
     if (grant === undefined || this.revoked.cancelled) return false;
     const { tenant } = this.scope;
-    const tenantSubject = tenant === undefined ? subject : tenantLimits[action](subject, tenant.name);
+    const tenantSubject = tenant === undefined ? subject : tenantRestrictions[action](subject, tenant.name);
     const scopedSubject = tenantSubject === undefined ? undefined : scopeRestrictions[action](tenantSubject, this);
     return scopedSubject !== undefined && grant(scopedSubject);
   }
@@ -151,7 +151,7 @@ export class Principal {
     throw this.#createRefusal(
       permission === 'edge-publish' ? 'publish' : permission,
       name,
-      this.#token?.maker.allows(permission, name),
+      this.#token?.creator.allows(permission, name),
     );
   }
 
@@ -161,7 +161,7 @@ export class Principal {
    */
   requirePattern(pattern: string): void {
     if (this.#allowsPattern(pattern)) return;
-    throw this.#createRefusal('subscribe', pattern, this.#token && this.#token.maker.#allowsPattern(pattern));
+    throw this.#createRefusal('subscribe', pattern, this.#token && this.#token.creator.#allowsPattern(pattern));
   }
 
   /** Checks whether the principal has a grant for an action, regardless of the subject. */
@@ -216,7 +216,7 @@ const scopeRestrictions: {
     const [{ scope }, { topic, value }] = [principal, event];
     // A principal that is restricted to some devices gets an event about an MQTT client only if that client is one of
     // its devices, or if it may view all clients.
-    return hasTopic(scope, topic, value) && (hasClient(scope, topic, value) || seesClients(principal))
+    return hasTopic(scope, topic, value) && (hasClient(scope, topic, value) || mayViewClients(principal))
       ? event
       : undefined;
   },
@@ -237,7 +237,7 @@ const scopeRestrictions: {
   // System topics are refused unless the stream names the topic explicitly, as when a hub collects the audit logs of
   // its edges. That is safe because a record is only stored and not published, so no node acts on it.
   record: (record, { scope }) => {
-    const isReserved = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
+    const isReserved = !record.isNamedExplicitly && isSystemTopic((scope.prefix ?? '') + record.topic);
     return !isReserved && hasWrittenTopic(scope, record.topic, record.value) ? record : undefined;
   },
   speak: (device, { scope }) => (hasDevice(scope, device) ? device : undefined),
@@ -252,7 +252,7 @@ const scopeRestrictions: {
   'mqtt-read': (topic, principal) => {
     const { scope } = principal;
     const isHidden =
-      scope.devices !== undefined && /^\$SYS\/brokers\/[^/]*\/clients\//.test(topic) && !seesClients(principal);
+      scope.devices !== undefined && /^\$SYS\/brokers\/[^/]*\/clients\//.test(topic) && !mayViewClients(principal);
     return isHidden || isTenantMqttTopic(topic) ? undefined : findOwnMqttTopic(scope, topic);
   },
 };
@@ -261,7 +261,7 @@ const scopeRestrictions: {
  * Whether the principal may see all MQTT clients. The console area `clients` shows all of them, even to an account that
  * is restricted to some devices.
  */
-function seesClients(principal: Principal): boolean {
+function mayViewClients(principal: Principal): boolean {
   return principal.allows('view', 'clients');
 }
 
@@ -285,7 +285,9 @@ const tenantAreas: ReadonlySet<string> = new Set([
  * names arrive without it and pass unchanged: the tenant's view of the bus or the streams adds the prefix after this
  * check.
  */
-const tenantLimits: { readonly [A in Action]: (subject: Subjects[A], tenant: string) => Subjects[A] | undefined } = {
+const tenantRestrictions: {
+  readonly [A in Action]: (subject: Subjects[A], tenant: string) => Subjects[A] | undefined;
+} = {
   publish: (topic) => topic,
   request: (topic) => topic,
   subscribe: (topic) => topic,
@@ -305,9 +307,9 @@ const tenantLimits: { readonly [A in Action]: (subject: Subjects[A], tenant: str
   record: () => undefined,
   view: (area) => (tenantAreas.has(area) ? area : undefined),
   manage: (area) => (tenantAreas.has(area) ? area : undefined),
-  speak: findOwnDevice,
+  speak: findTenantDevice,
   'take-over': ({ device, topics }, tenant) => {
-    const tenantDevice = findOwnDevice(device, tenant);
+    const tenantDevice = findTenantDevice(device, tenant);
     return tenantDevice && { device: tenantDevice, topics };
   },
   'mqtt-session': (clientId, tenant) => findOwnName(tenant, clientId),
@@ -319,7 +321,7 @@ const tenantLimits: { readonly [A in Action]: (subject: Subjects[A], tenant: str
   'mqtt-read': findTenantTopic,
 };
 
-function findOwnDevice({ product, id }: NamedDevice, tenant: string): NamedDevice | undefined {
+function findTenantDevice({ product, id }: NamedDevice, tenant: string): NamedDevice | undefined {
   const tenantProduct = findOwnName(tenant, product);
   return tenantProduct === undefined ? undefined : { product: tenantProduct, id };
 }

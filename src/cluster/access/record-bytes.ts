@@ -107,12 +107,12 @@ export class RecordBytes {
  * limit, so that only changes whose sender gets an error are refused.
  */
 function effectiveFillLevel({ bytes, bytesMax }: RecordCapacity, recordBytes: number): number {
-  const [share, recordShare] = [bytes / bytesMax, recordBytes / bytesMax];
+  const [fillLevel, recordShare] = [bytes / bytesMax, recordBytes / bytesMax];
   if (recordShare < recordShareThresholds.some) return 0;
   // `lastResortShare` is the last threshold before the process runs out of memory. From there on the cap does not apply.
-  return recordShare < recordShareThresholds.main && share < lastResortShare
-    ? Math.min(share, fillLimits.asked)
-    : share;
+  return recordShare < recordShareThresholds.main && fillLevel < lastResortShare
+    ? Math.min(fillLevel, fillLimits.asked)
+    : fillLevel;
 }
 
 function add(sums: ByTenant, tenant: string | undefined, bytes: number): void {

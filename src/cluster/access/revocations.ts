@@ -137,11 +137,11 @@ export class Revocations {
   }
 
   /**
-   * Returns the signal for a login. `since` is the value that `count` had when the login began, and only later
+   * Returns the signal for a login. `countAtLogin` is the value that `count` had when the login began, and only later
    * revocations fire the signal. `secretSinceMs` is when the login's secret was created, if known.
    */
-  signalOf(name: string, since: number = this.#count, secretSinceMs?: number): RevokedSignal {
-    return new NameSignal(this, name, since, secretSinceMs);
+  signalOf(name: string, countAtLogin: number = this.#count, secretSinceMs?: number): RevokedSignal {
+    return new NameSignal(this, name, countAtLogin, secretSinceMs);
   }
 
   revoke(name: string, revocation: Revocation): void {
@@ -149,8 +149,13 @@ export class Revocations {
     const last = this.#lastByName.get(name);
     const lastExternalCount = revocation.isByProgram === true ? (last?.lastExternalCount ?? 0) : this.#count;
     const previousUnconditional = last?.revocation.sparesSinceMs === undefined ? last : last.lastUnconditional;
-    const firm = revocation.sparesSinceMs === undefined ? undefined : previousUnconditional;
-    this.#lastByName.set(name, { count: this.#count, revocation, lastExternalCount, lastUnconditional: firm });
+    const lastUnconditional = revocation.sparesSinceMs === undefined ? undefined : previousUnconditional;
+    this.#lastByName.set(name, {
+      count: this.#count,
+      revocation,
+      lastExternalCount,
+      lastUnconditional: lastUnconditional,
+    });
     const handles = this.#onceListeners.get(name) ?? [];
     this.#onceListeners.delete(name);
     this.#listeners.tell([name, revocation]);
@@ -162,22 +167,22 @@ export class Revocations {
     return this.#listeners.add(([name, revocation]) => listener(name, revocation));
   }
 
-  /** Returns the last revocation of a name that does not exempt the login, if it happened after `since`. */
-  find(name: string, since: number, secretSinceMs?: number): Revocation | undefined {
+  /** Returns the last revocation of a name that does not exempt the login, if it happened after `countAtLogin`. */
+  find(name: string, countAtLogin: number, secretSinceMs?: number): Revocation | undefined {
     const newest = this.#lastByName.get(name);
     const last = newest !== undefined && exempts(newest.revocation, secretSinceMs) ? newest.lastUnconditional : newest;
-    return last !== undefined && last.count > since ? last.revocation : undefined;
+    return last !== undefined && last.count > countAtLogin ? last.revocation : undefined;
   }
 
   /**
    * Returns the count to pass to `signalOf`, for a login that the application's authentication hook has just admitted.
-   * `since` is the count from before the hook ran.
+   * `countAtLogin` is the count from before the hook ran.
    *
    * A hook may replace the device's secret during each login. That revokes the name, and would end the very login that
    * the hook admits. So if all revocations in the meantime came from the application, they are skipped.
    */
-  afterHook(name: string, since: number): number {
-    return (this.#lastByName.get(name)?.lastExternalCount ?? 0) > since ? since : this.#count;
+  afterHook(name: string, countAtLogin: number): number {
+    return (this.#lastByName.get(name)?.lastExternalCount ?? 0) > countAtLogin ? countAtLogin : this.#count;
   }
 
   /** Calls `handle` at the next revocation of a name. */
@@ -213,11 +218,11 @@ class NameSignal implements RevokedSignal {
   #checkedCount: number;
   #reason: Revocation | undefined;
 
-  constructor(revocations: Revocations, name: string, since: number, secretSinceMs: number | undefined) {
+  constructor(revocations: Revocations, name: string, countAtLogin: number, secretSinceMs: number | undefined) {
     this.#secretSinceMs = secretSinceMs;
     this.#revocations = revocations;
     this.#name = name;
-    this.#checkedCount = since;
+    this.#checkedCount = countAtLogin;
   }
 
   /** This getter runs for every message, so it looks up the name only after a new revocation. */

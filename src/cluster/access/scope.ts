@@ -193,12 +193,12 @@ export function findOwnFilter(
     const level = levels.shift();
     if (level !== prefixLevel && (level !== '+' || group !== undefined)) return undefined;
   }
-  if (group !== undefined && devices !== undefined && !hasGroupFilter(devices, levels, topics)) return undefined;
+  if (group !== undefined && devices !== undefined && !isSharedFilterInScope(devices, levels, topics)) return undefined;
   return levels.length === 0 ? undefined : { filter: levels.join('/'), group };
 }
 
 /** Checks whether every device topic that the filter of a shared subscription can match belongs to one of `devices`. */
-function hasGroupFilter(devices: DeviceSet, levels: readonly string[], topics: Scope['topics']): boolean {
+function isSharedFilterInScope(devices: DeviceSet, levels: readonly string[], topics: Scope['topics']): boolean {
   const [filter, protocols] = [levels.join('/'), topics?.protocols ?? []];
   if (!protocols.every((protocol) => protocol.listDevices(filter).every((device) => devices.has(device)))) return false;
   // `claims` is true if a protocol says that the topic is its own, so that the JSON protocol's layout does not apply.

@@ -8,16 +8,17 @@
 import { ClusterError } from '../../base/errors.js';
 import { normalizeTopic } from '../../base/topic.js';
 import type { BusEvent } from '../bus/api.js';
-import { isNoteTopic } from '../bus/followers.js';
+import { isHistoryRecordTopic } from '../bus/followers.js';
 import type { Payer } from './machine/quotas.js';
 import type { Scope } from './scope.js';
 import { toOwnName } from '../../base/tenant-names.js';
 
 /** Checks whether a bus topic is reserved, so that only nodes may write to it. */
 export function isSystemTopic(topic: string): boolean {
-  // `isNoteTopic` covers the topics on which nodes report commands and alarms to a device history.
+  // `isHistoryRecordTopic` covers the topics on which nodes report commands and alarms to a device history.
   return (
-    /^\/(?:audit\/console|scalebus|mqtt\/(?:\$|%24)SYS|rule\/[^/]+\/paused)(?:\/|$)/.test(topic) || isNoteTopic(topic)
+    /^\/(?:audit\/console|scalebus|mqtt\/(?:\$|%24)SYS|rule\/[^/]+\/paused)(?:\/|$)/.test(topic) ||
+    isHistoryRecordTopic(topic)
   );
 }
 
@@ -154,7 +155,7 @@ export const scopedHeader = 'scalebus-scoped';
  * Adds the account to the headers of a request that commands a device or changes an alarm, so that the history can
  * record who did it.
  */
-export function signRequest(
+export function addUserHeader(
   topic: string,
   headers: Readonly<Record<string, string>>,
   account: string,
@@ -171,7 +172,7 @@ export function signRequest(
 export const retainerHeader = 'mqtt-retainer';
 
 /** Adds the account to the headers of an event that a broker would retain, if a quota limits what the account retains. */
-export function signEvent(
+export function addRetainerHeader(
   headers: Readonly<Record<string, string>>,
   { name, quotas }: Pick<Payer, 'quotas'> & { readonly name: string },
 ): Readonly<Record<string, string>> {

@@ -8,7 +8,7 @@ import { ClusterError } from '../../base/errors.js';
 import { busRootOf } from '../../base/tenant-names.js';
 import { measurePattern, normalizeTopic } from '../../base/topic.js';
 import type { BusApi, BusEvent, BusSubscription } from '../bus/api.js';
-import { isNoteTopic } from '../bus/followers.js';
+import { isHistoryRecordTopic } from '../bus/followers.js';
 import { isNodeStatusTopic, createStatusEventRefusal } from './system-names.js';
 
 /** Converts a tenant's topic to its cluster-wide form. Throws `invalid-topic`. */
@@ -22,7 +22,7 @@ export function toClusterTopic(tenant: string, topic: string): string {
  */
 export function toPublishedTopic(tenant: string, topic: string): string {
   const normalizedTopic = normalizeTopic(topic);
-  if (isNoteTopic(normalizedTopic)) {
+  if (isHistoryRecordTopic(normalizedTopic)) {
     throw new ClusterError('unauthorized', 'only nodes write commands and alarms into a history', { ran: false });
   }
   if (!isNodeStatusTopic(normalizedTopic)) return toClusterTopic(tenant, topic);

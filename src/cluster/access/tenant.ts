@@ -59,13 +59,13 @@ export interface Tenant extends Resolved<typeof tenantFields> {
  * Returns the `Payer` for a login of a tenant, which says whose quotas its resource usage counts against. The usage
  * counts against the quotas of the tenant, and also against those of the login itself.
  */
-export function toTenantPayer(tenant: Pick<Tenant, 'name' | 'quotas'>, part: Payer | undefined): Payer {
+export function toTenantPayer(tenant: Pick<Tenant, 'name' | 'quotas'>, loginPayer: Payer | undefined): Payer {
   // To save work, entry points count a resource only if the top-level payer has a quota for it. A quota that only the
   // login has would thus be ignored, so give the tenant an infinite one in that case.
   const unlimitedQuotas = [...Object.values(quotaNames), 'messageBytesMax' as const]
-    .filter((name) => part?.quotas[name] !== undefined)
+    .filter((name) => loginPayer?.quotas[name] !== undefined)
     .map((name) => [name, Number.POSITIVE_INFINITY]);
   const quotas: Quotas = { ...Object.fromEntries(unlimitedQuotas), ...tenant.quotas };
   // The owner is the tenant's name prefix without its final dot, such as `tenant--acme`.
-  return { owner: toClusterName(tenant.name, '').slice(0, -1), tenant: tenant.name, quotas, part };
+  return { owner: toClusterName(tenant.name, '').slice(0, -1), tenant: tenant.name, quotas, part: loginPayer };
 }

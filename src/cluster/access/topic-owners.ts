@@ -28,7 +28,7 @@ export interface TopicOwner {
 }
 
 /** A `TopicOwner` with its templates compiled. */
-interface Entry {
+interface CompiledOwner {
   readonly owner: TopicOwner;
   readonly filter: string;
   readonly pattern: RegExp;
@@ -42,8 +42,8 @@ type Placeholders = Readonly<Record<string, string | undefined>>;
 /** The result of looking up one topic. */
 interface TopicMatch {
   readonly topic: string;
-  readonly entry: Entry | undefined;
-  readonly names: Placeholders;
+  readonly entry: CompiledOwner | undefined;
+  readonly placeholders: Placeholders;
   readonly device: string | undefined;
 }
 
@@ -52,7 +52,7 @@ interface TopicMatch {
  * its entries is one `TopicOwner` that the protocol has declared, and the first entry that matches a topic decides.
  */
 export class TopicOwners {
-  readonly #entries: readonly Entry[];
+  readonly #entries: readonly CompiledOwner[];
   /**
    * The device of each topic that a device has announced at run time. There can be many thousands, so they are looked
    * up exactly instead of by pattern.
@@ -106,7 +106,7 @@ export class TopicOwners {
    * result is true without calling `has`.
    */
   isSharedWith(has: (device: string) => boolean, topic: string): boolean {
-    const { entry, names } = this.#find(topic);
+    const { entry, placeholders: names } = this.#find(topic);
     return (
       entry?.device.isSingleDevice === false &&
       entry.senders.some((one) => !one.isSingleDevice || has(one.render(names)))
@@ -151,7 +151,7 @@ export class TopicOwners {
   }
 
   mayPublish(device: string, topic: string): boolean {
-    const { entry, names } = this.#find(topic);
+    const { entry, placeholders: names } = this.#find(topic);
     return entry?.senders.some((one) => one.has(device, names)) === true;
   }
 
@@ -159,7 +159,7 @@ export class TopicOwners {
    * A device may read only topics that name it, because a topic shared by all devices carries the messages of others.
    */
   mayRead(device: string, topic: string): boolean {
-    const { entry, names } = this.#find(topic);
+    const { entry, placeholders: names } = this.#find(topic);
     const isReader = (one: DeviceTemplate): boolean => one.isSingleDevice && one.has(device, names);
     return entry !== undefined && (isReader(entry.device) || entry.senders.some(isReader));
   }
@@ -185,12 +185,12 @@ export class TopicOwners {
     if (this.#last?.topic === topic) return this.#last;
     const entry = this.#entries.find(({ pattern }) => pattern.test(topic));
     const names = entry?.pattern.exec(topic)?.groups ?? {};
-    this.#last = { topic, entry, names, device: entry?.device.render(names) };
+    this.#last = { topic, entry, placeholders: names, device: entry?.device.render(names) };
     return this.#last;
   }
 }
 
-function acceptsParent({ owner: { parentProduct }, device }: Entry, parent: string): boolean {
+function acceptsParent({ owner: { parentProduct }, device }: CompiledOwner, parent: string): boolean {
   return (
     parentProduct !== undefined &&
     device.isSingleDevice &&
@@ -224,14 +224,14 @@ class DeviceTemplate {
   /** True if the template has no `*`, and so names a single device. */
   readonly isSingleDevice: boolean;
   readonly #parts: readonly [product: string, id: string];
-  readonly #names: readonly string[];
+  readonly #placeholderNames: readonly string[];
   readonly #pattern: RegExp;
 
   constructor(text: string) {
     const [product = '*', id = '*'] = text.split(/\/(.*)/s);
     this.isSingleDevice = product !== '*' && id !== '*';
     this.#parts = [product, id];
-    this.#names = Array.from(text.matchAll(namePattern), ([, name = '']) => name);
+    this.#placeholderNames = Array.from(text.matchAll(namePattern), ([, name = '']) => name);
     this.#pattern = new RegExp(`^${partToPattern(product)}/${partToPattern(id)}$`, 's');
   }
 
@@ -239,17 +239,18 @@ class DeviceTemplate {
    * Fills in the template. A product or id that is `*`, or whose placeholder has no value, is left empty, as in
    * `meter/`. No real device has such a name, so only an account with a wildcard such as `meter/*` gets access.
    */
-  render(names: Placeholders): string {
+  render(placeholders: Placeholders): string {
     const [product = '', id = ''] = this.#parts.map((part) => {
-      const isKnown = part !== '*' && this.#names.every((name) => name in names || !part.includes(`{${name}}`));
-      return isKnown ? fillTemplate(part, names) : '';
+      const isKnown =
+        part !== '*' && this.#placeholderNames.every((name) => name in placeholders || !part.includes(`{${name}}`));
+      return isKnown ? fillTemplate(part, placeholders) : '';
     });
     return `${product}/${product === '' ? '' : id}`;
   }
 
-  /** Checks whether the template, filled with `names`, covers the device. */
-  has(device: string, names: Placeholders): boolean {
-    const rendered = this.render(names);
+  /** Checks whether the template, filled with `placeholders`, covers the device. */
+  has(device: string, placeholders: Placeholders): boolean {
+    const rendered = this.render(placeholders);
     if (this.isSingleDevice) return rendered === device;
     return this.#parts[0] === '*' || (this.#parts[1] === '*' && device.startsWith(rendered));
   }
@@ -257,7 +258,9 @@ class DeviceTemplate {
   /** The inverse of `render`: returns the placeholder values for a device, or `undefined` if it does not fit. */
   match(device: string): Placeholders | undefined {
     const found = this.#pattern.exec(device);
-    return found === null ? undefined : Object.fromEntries(this.#names.map((name, at) => [name, found[at + 1]]));
+    return found === null
+      ? undefined
+      : Object.fromEntries(this.#placeholderNames.map((name, at) => [name, found[at + 1]]));
   }
 }
 
@@ -268,8 +271,8 @@ function partToPattern(part: string): string {
   return part === '*' ? '.+' : literals.map(escapePattern).join('([^/]+)');
 }
 
-function fillTemplate(template: string, names: Placeholders): string {
-  return template.replaceAll(namePattern, (whole, name: string) => names[name] ?? whole);
+function fillTemplate(template: string, placeholders: Placeholders): string {
+  return template.replaceAll(namePattern, (whole, name: string) => placeholders[name] ?? whole);
 }
 
 /** Returns the narrowest MQTT filter that matches all topics of a template. */

@@ -53,7 +53,7 @@ interface Tally extends Record<ResourceKind, number> {
   /** The part of `bytes` that outlives connections. */
   storedBytes: number;
   /** Messages that several sessions of the owner have queued. Each is charged only once. */
-  shared?: Map<object, SharedMessage>;
+  sharedMessages?: Map<object, SharedMessage>;
   rate: RateLimit | undefined;
   /** The quota for which `rate` was created. */
   perSecond: number;
@@ -78,7 +78,7 @@ const publisherWaitCooldownMs = 600_000;
 const smallStreamBytes = 65_536;
 /** Bytes that a connection may always retain beyond its fixed cost, even while its owner is refused. */
 const freeRetainedBytes = 4096;
-const noShares: HeapShares = { used: 0, withCopies: 0 };
+const noShares: HeapShares = { used: 0, withReserve: 0 };
 
 /**
  * Resource accounting and admission control for one node. Entry points, such as the MQTT broker and the console, call
@@ -104,9 +104,9 @@ const noShares: HeapShares = { used: 0, withCopies: 0 };
  */
 export class Usage {
   /** Limits handlers that outlive their callers. Undefined without `readHeap`. */
-  readonly late: LateHandlers | undefined;
+  readonly lateHandlers: LateHandlers | undefined;
   /** The heap that device records still take after their owners have disconnected. */
-  readonly left = new LeftoverDevices();
+  readonly leftoverDevices = new LeftoverDevices();
   /** The size of the device records that this node owns, outside the heap. */
   readonly records = new RecordBytes();
   readonly #limitBytes: number | undefined;
@@ -115,13 +115,13 @@ export class Usage {
   readonly #tallies = new Map<string, Tally>();
   readonly #meters = new Map<string, UsageMeter>();
   /** Estimated heap bytes of all owners. Holdings update this object directly. */
-  readonly #totals = { all: 0, stored: 0, left: 0 };
+  readonly #totals = { all: 0, stored: 0, leftover: 0 };
   /** The contexts that all holdings outside tenants share, to save an object per holding. */
   readonly #contexts: Readonly<Record<'memory' | 'stored', HoldingContext>>;
   readonly #requests = new OpenRequests();
   #heap: HeapReading | undefined;
   /** Memory pressure from queued payloads at the last reading, if there was any. */
-  #pressure: QueuePressure | undefined;
+  #queuePressure: QueuePressure | undefined;
   #readAtMs = -Infinity;
   #sweptAtMs = -Infinity;
   /** When `mustOtherPublishersWait` was last called, and so when queues were last full. */
@@ -135,33 +135,39 @@ export class Usage {
     this.#deps = deps;
     this.#limitBytes = deps.readHeap?.().limitBytes;
     const onRefusal = (owner: string, why: string): void => void this.#report({ owner, limit: 'heap', why });
-    this.late = this.#limitBytes === undefined ? undefined : new LateHandlers(this.#limitBytes, onRefusal);
+    this.lateHandlers = this.#limitBytes === undefined ? undefined : new LateHandlers(this.#limitBytes, onRefusal);
     const { clock, watchHeap, onClosed } = deps;
-    const weigh = (owner: string): number => {
+    const findFreeable = (owner: string): number => {
       const tally = this.#tallies.get(owner);
       return tally === undefined ? 0 : tally.bytes - tally.storedBytes;
     };
     const findStoredBytes = (): number => this.#totals.stored;
     this.#backstop =
-      watchHeap && new HeapBackstop({ clock, watchHeap, onClosed, findFreeableBytes: weigh, findStoredBytes });
-    const memory = { held: this.#totals, isStored: false, part: undefined, backstop: this.#backstop, meter: undefined };
+      watchHeap && new HeapBackstop({ clock, watchHeap, onClosed, findFreeableBytes: findFreeable, findStoredBytes });
+    const memory = {
+      totals: this.#totals,
+      isStored: false,
+      loginHolding: undefined,
+      backstop: this.#backstop,
+      meter: undefined,
+    };
     this.#contexts = { memory, stored: { ...memory, isStored: true } };
   }
 
   /** Returns how full the heap is, and first refreshes the readings if they are older than `readPeriodMs`. */
-  #readShares(): HeapShares {
+  #readHeapShares(): HeapShares {
     const { clock, readHeap, readMemory } = this.#deps;
     if (readHeap === undefined) return noShares;
     if (this.#heap === undefined || clock.now() - this.#readAtMs >= readPeriodMs) {
       this.#readAtMs = clock.now();
       this.#heap = readHeap();
       const memory = readMemory?.();
-      this.#pressure = memory && findQueuePressure(memory, this.#tallies.values());
+      this.#queuePressure = memory && findQueuePressure(memory, this.#tallies.values());
       if (memory !== undefined) this.records.measure(memory, this.#deps.readStore?.());
       this.#largestBytes = undefined;
       this.#sweep();
     }
-    this.#totals.left = this.left.bytes;
+    this.#totals.leftover = this.leftoverDevices.bytes;
     return findHeapShares(this.#heap, this.#totals);
   }
 
@@ -172,14 +178,14 @@ export class Usage {
   open(payer: Payer, place: 'memory' | 'stored' = 'memory'): Holding {
     const tally = this.#tallyOf(payer.owner);
     tally.holdings += 1;
-    const part = payer.part && this.open(payer.part, place);
+    const loginHolding = payer.part && this.open(payer.part, place);
     const meter = this.#findMeter(payer);
     const sharedContext = this.#contexts[place];
     return new Holding(
       this,
       payer,
       tally,
-      (part ?? meter) === undefined ? sharedContext : { ...sharedContext, part, meter },
+      (loginHolding ?? meter) === undefined ? sharedContext : { ...sharedContext, loginHolding, meter },
     );
   }
 
@@ -219,7 +225,10 @@ export class Usage {
     const keep = (bytes: number): (() => void) => this.#chargeRequest(payer, bytes);
     const open = (bytes: number): (() => void) =>
       bytes <= smallStreamBytes && !this.#requests.isFull(limitBytes) ? keep(bytes) : this.openRequest(payer, bytes);
-    return new HeldItems({ bytesMax: shareOfHeap('openRequestsOfOwner', limitBytes), open, keep }, retained);
+    return new HeldItems(
+      { bytesMax: shareOfHeap('openRequestsOfOwner', limitBytes), charge: open, forceCharge: keep },
+      retained,
+    );
   }
 
   #chargeRequest(payer: Payer, bytes: number): () => void {
@@ -259,7 +268,7 @@ export class Usage {
 
   /** Creates and reports a refusal for shortage of heap or memory. */
   refuseByHeap({ owner }: Payer): UsageRefusal {
-    const isMemoryShortage = this.#findMemoryShares(owner).withCopies >= nearlyFullShare;
+    const isMemoryShortage = this.#findMemoryShares(owner).withReserve >= nearlyFullShare;
     const state = isMemoryShortage
       ? 'has nearly filled the memory of its machine or container'
       : 'is near its heap limit';
@@ -269,7 +278,7 @@ export class Usage {
 
   /** Checks whether device records are putting pressure on the memory or the state store. */
   hasHeavyRecords(): boolean {
-    this.#readShares();
+    this.#readHeapShares();
     return this.records.isNearLimit;
   }
 
@@ -303,12 +312,12 @@ export class Usage {
    * Checks whether an owner's queues are putting pressure on the heap or the process's memory. Its publishers are then
    * refused, before any message has to be dropped.
    */
-  hasHeavyQueues(owner: string, share: number = nearlyFullShare): boolean {
+  hasHeavyQueues(owner: string, threshold: number = nearlyFullShare): boolean {
     const queueBytes = this.#tallies.get(owner)?.queueBytes ?? 0;
     if (queueBytes === 0) return false;
-    const { withCopies } = this.#readShares();
-    if (this.#findMemoryShares(owner).withCopies >= share) return true;
-    if (withCopies < share || this.#heap === undefined) return false;
+    const { withReserve: withCopies } = this.#readHeapShares();
+    if (this.#findMemoryShares(owner).withReserve >= threshold) return true;
+    if (withCopies < threshold || this.#heap === undefined) return false;
     // Blame the queues only if they are large enough for a refusal to help, and the owner is among the largest. With 0
     // as the size of the largest owner, `isLargeOwner` tests only the minimum size.
     return isLargeOwner(queueBytes, 0, this.#heap) && this.#isAmongLargest(owner);
@@ -318,9 +327,9 @@ export class Usage {
    * Returns how full the process's memory was at the last reading, or zero if this owner's payloads are not a cause.
    */
   #findMemoryShares(owner: string): HeapShares {
-    const pressure = this.#pressure;
+    const pressure = this.#queuePressure;
     if (pressure === undefined) return noShares;
-    return (this.#tallies.get(owner)?.queued ?? 0) >= pressure.queuedMin ? pressure.shares : noShares;
+    return (this.#tallies.get(owner)?.queued ?? 0) >= pressure.ownerQueuedBytesMin ? pressure.shares : noShares;
   }
 
   /** Checks whether an owner's queues may not grow any further. */
@@ -330,7 +339,7 @@ export class Usage {
 
   /** Returns the state that currently applies to the largest owners, if they have large queues. */
   findQueueState(): QueueState {
-    const withCopies = Math.max(this.#readShares().withCopies, this.#pressure?.shares.withCopies ?? 0);
+    const withCopies = Math.max(this.#readHeapShares().withReserve, this.#queuePressure?.shares.withReserve ?? 0);
     if (withCopies < nearlyFullShare) return 'light';
     return withCopies < fullShare ? 'heavy' : 'full';
   }
@@ -374,15 +383,18 @@ export class Usage {
    * Checks whether an owner's queues are full and have also used up the capacity that is reserved for the replicas of
    * other nodes.
    */
-  hasExhaustedReserve(owner: string, share: number = fullShare): boolean {
-    return this.hasFullQueues(owner) && Math.max(this.#readShares().used, this.#findMemoryShares(owner).used) >= share;
+  hasExhaustedReserve(owner: string, threshold: number = fullShare): boolean {
+    return (
+      this.hasFullQueues(owner) &&
+      Math.max(this.#readHeapShares().used, this.#findMemoryShares(owner).used) >= threshold
+    );
   }
 
   #isHeapExhaustedFor(owner: string, kind: ResourceKind): boolean {
     // A refused message is lost, so messages are refused last, and only if that frees memory.
     if (kind === 'queued') return this.hasFullQueues(owner);
     if (this.#backstop?.refuses(owner) === true) return true;
-    const { used, withCopies } = this.#readShares();
+    const { used, withReserve: withCopies } = this.#readHeapShares();
     // A new connection may use the reserve, because a client must connect to drain or end its stored session, which
     // frees memory.
     return (
@@ -396,7 +408,7 @@ export class Usage {
     if (this.#heap === undefined) return false;
     if (this.#largestBytes === undefined) {
       this.#largestBytes = 0;
-      for (const owners of [this.#tallies.keys(), this.left.owners()]) {
+      for (const owners of [this.#tallies.keys(), this.leftoverDevices.owners()]) {
         for (const one of owners) this.#largestBytes = Math.max(this.#largestBytes, this.#chargedBytesOf(one));
       }
     }
@@ -404,7 +416,7 @@ export class Usage {
   }
 
   #chargedBytesOf(owner: string): number {
-    return (this.#tallies.get(owner)?.bytes ?? 0) + this.left.bytesOf(owner);
+    return (this.#tallies.get(owner)?.bytes ?? 0) + this.leftoverDevices.bytesOf(owner);
   }
 
   findSizeRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
@@ -464,7 +476,7 @@ export class Usage {
     const now = this.#deps.clock.now();
     if (now - this.#sweptAtMs < sweepPeriodMs) return;
     this.#sweptAtMs = now;
-    this.left.sweep(now);
+    this.leftoverDevices.sweep(now);
     for (const [owner, tally] of this.#tallies) {
       const isRateRecovering = tally.rate !== undefined && tally.rate.available(now) < tally.perSecond;
       if (tally.holdings === 0 && !isRateRecovering) this.#tallies.delete(owner);
@@ -484,10 +496,10 @@ export class Usage {
 
 /** The node-wide objects that a holding updates. */
 interface HoldingContext {
-  readonly held: { all: number; stored: number };
+  readonly totals: { all: number; stored: number };
   readonly isStored: boolean;
-  /** The holding of `Payer.part`, which receives the same counts but no bytes. */
-  readonly part: Holding | undefined;
+  /** The holding of `Payer.loginHolding`, which receives the same counts but no bytes. */
+  readonly loginHolding: Holding | undefined;
   readonly backstop: HeapBackstop | undefined;
   readonly meter: UsageMeter | undefined;
 }
@@ -499,12 +511,12 @@ export class Holding {
   readonly #context: HoldingContext;
   readonly #counts: Record<ResourceKind, number> = { ...noCounts };
   /** Number of references to each shared message. */
-  #shared: Map<object, number> | undefined;
+  #sharedMessageCounts: Map<object, number> | undefined;
   /** The owner's counts. `undefined` once the holding is closed. */
   #tally: Tally | undefined;
   #bytes = 0;
   #queueBytes = 0;
-  /** The part of `#bytes` that was charged through `keep`. */
+  /** The part of `#bytes` that was charged through `tryRetain`. */
   #retainedBytes = 0;
 
   constructor(usage: Usage, payer: Payer, tally: Tally, context: HoldingContext) {
@@ -533,7 +545,7 @@ export class Holding {
    * Charges the heap bytes by which a connection grows or shrinks. Returns false, and charges nothing, if there is no
    * capacity for them.
    */
-  keep(bytes: number): boolean {
+  tryRetain(bytes: number): boolean {
     const needsCapacity = bytes > 0 && this.#retainedBytes + bytes > freeRetainedBytes;
     if (needsCapacity && !this.usage.hasCapacityToRetain(this.payer.owner)) return false;
     this.#retainedBytes += bytes;
@@ -548,7 +560,7 @@ export class Holding {
   /** Charges an amount and its estimated heap bytes. Negative numbers release them. Does nothing after `close`. */
   add(kind: ResourceKind, amount: number, bytes: number): void {
     if (this.#tally === undefined) return;
-    this.#context.part?.add(kind, amount, 0);
+    this.#context.loginHolding?.add(kind, amount, 0);
     this.#counts[kind] += amount;
     this.#tally[kind] += amount;
     this.#addBytes(this.#tally, bytes);
@@ -562,10 +574,10 @@ export class Holding {
    * Adds or removes references to a message that other sessions may also hold. Its heap `bytes` are charged to the
    * owner's queues only once.
    */
-  share(message: object, change: number, bytes: number): void {
+  countSharedMessage(message: object, change: number, bytes: number): void {
     if (this.#tally === undefined) return;
-    const referenceCounts = (this.#shared ??= new Map<object, number>());
-    const ownerMessages = (this.#tally.shared ??= new Map<object, SharedMessage>());
+    const referenceCounts = (this.#sharedMessageCounts ??= new Map<object, number>());
+    const ownerMessages = (this.#tally.sharedMessages ??= new Map<object, SharedMessage>());
     const count = (referenceCounts.get(message) ?? 0) + change;
     if (count > 0) referenceCounts.set(message, count);
     else referenceCounts.delete(message);
@@ -583,16 +595,16 @@ export class Holding {
 
   /** Charges the record of a device, which outlives this holding. */
   chargeLeftover(device: string, bytes: number): void {
-    if (this.#tally !== undefined) this.usage.left.markSeen(this.payer.owner, device, bytes);
+    if (this.#tally !== undefined) this.usage.leftoverDevices.markSeen(this.payer.owner, device, bytes);
   }
 
   /** Releases all charges. Idempotent. */
   close(): void {
     const tally = this.#tally;
     if (tally === undefined) return;
-    for (const [message, count] of this.#shared ?? []) this.share(message, -count, 0);
+    for (const [message, count] of this.#sharedMessageCounts ?? []) this.countSharedMessage(message, -count, 0);
     this.#tally = undefined;
-    this.#context.part?.close();
+    this.#context.loginHolding?.close();
     this.#context.backstop?.remove(this);
     this.meter?.countConnections(-this.#counts.connections);
     tally.holdings -= 1;
@@ -602,7 +614,7 @@ export class Holding {
   }
 
   #addBytes(tally: Tally, bytes: number): void {
-    const { held, isStored } = this.#context;
+    const { totals: held, isStored } = this.#context;
     this.#bytes += bytes;
     tally.bytes += bytes;
     held.all += bytes;

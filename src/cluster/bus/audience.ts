@@ -2,7 +2,7 @@ import type { BusAudience, BusSubscription } from './api.js';
 import type { Bypassed } from './bypass.js';
 import type { LocalDelivery } from './local-delivery.js';
 import type { Outlet } from './outlet.js';
-import { isElecting } from './publisher.js';
+import { hasGroupsToChoose } from './publisher.js';
 import { SubscriptionHandle } from './subscription.js';
 
 export interface AudienceDeps {
@@ -41,8 +41,8 @@ export class Audience implements BusAudience {
     if (!areAllExcluded || topic !== rawTopic) return false;
     const outlet = this.#deps.outlet();
     const route = outlet?.find(topic);
-    // `isElecting` is true if some group that is not excluded, on any node, would choose a member for the event.
-    if (isElecting(match.own.groups, route, { exceptGroups: groups })) return false;
+    // `hasGroupsToChoose` is true if some group that is not excluded, on any node, would choose a member for the event.
+    if (hasGroupsToChoose(match.own.groups, route, { exceptGroups: groups })) return false;
     return route === undefined || outlet?.hasReceivers(route, subscriptions) !== true;
   }
 }

@@ -2,14 +2,14 @@
  * A countdown latch for the handlers of one event. The bus uses it to wait for the handlers of one priority before the
  * next priority starts, and for all handlers before it confirms the event as `handled`.
  *
- * A *hold* is one unit of unfinished work: `hold` adds one, and `settle`, `refuse` or `drop` ends one. The barrier
+ * A *hold* is one unit of unfinished work: `hold` adds one, and `settle`, `failAsInvalid` or `failAsDropped` ends one. The barrier
  * *opens* when none is left. A new barrier has one hold, which its creator settles after it has added all others.
  */
 export class Barrier {
   /** Number of holds that are not settled yet. The barrier is open at zero. */
   #pendingHolds = 1;
   #failedCount = 0;
-  /** The part of `#failedCount` that came from `refuse`. */
+  /** The part of `#failedCount` that came from `failAsInvalid`. */
   #invalidEventCount = 0;
   /** True if a hold failed because its event was dropped, so the same event may succeed later. */
   hasDropped = false;
@@ -32,7 +32,7 @@ export class Barrier {
   }
 
   /** Fails one hold because the event itself is invalid. */
-  refuse(): void {
+  failAsInvalid(): void {
     this.#invalidEventCount += 1;
     this.settle(false);
   }
@@ -54,7 +54,7 @@ export class Barrier {
   }
 
   /** Fails one hold because its event reached no handler. */
-  drop(): void {
+  failAsDropped(): void {
     this.hasDropped = true;
     this.settle(false);
   }

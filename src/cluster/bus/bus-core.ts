@@ -339,7 +339,7 @@ export class BusCore implements EventBus {
       filter,
     });
     this.requests.add(responder);
-    if (resolved.broker) this.#outlet?.responding(responder);
+    if (resolved.broker) this.#outlet?.announceResponder(responder);
     return new SubscriptionHandle(responder, this.#responderOwner);
   }
 
@@ -557,7 +557,7 @@ export class BusCore implements EventBus {
   #updateResponder(responder: Responder, patterns: string | readonly string[], only?: OnlyValues): void {
     const before = responder.filter;
     this.requests.update(responder, this.#admission.admitUpdate('respond', patterns, only));
-    if (responder.options.broker) this.#outlet?.responding(responder, before);
+    if (responder.options.broker) this.#outlet?.announceResponder(responder, before);
   }
 
   #closeResponder(responder: Responder): void {

@@ -11,7 +11,7 @@ import { runOutside } from '../../io/nodejs/async-context.js';
 import { chooseCandidate, type Candidate } from './machine/group.js';
 import { TopicTrie } from './machine/topic-trie.js';
 import type { BusEvent, CurrentGroupStrategy, RequestManyOptions } from './api.js';
-import { addWinner, memberToCandidate } from './candidate.js';
+import { addWinner, nodeToCandidate } from './candidate.js';
 import type { BusRequestManyOptions, BusRequestOptions } from './event-bus.js';
 import type { Explanation } from './explain.js';
 import { noHeaders, SharedEvent } from './event.js';
@@ -112,13 +112,15 @@ export class BusRequests {
 
   async request(topic: string, value: unknown, options: BusRequestOptions): Promise<BusEvent> {
     checkRequestOptions(options);
-    const pending = this.#start(topic, value, { ...options, answersMax: 1 });
+    const openRequest = this.#start(topic, value, { ...options, answersMax: 1 });
     try {
-      const response = await pending.next();
+      const response = await openRequest.next();
       if (response !== undefined) return response;
-      throw pending.lastError ?? new ClusterError('no-responders', `the responders of ${topic} ended without a reply`);
+      throw (
+        openRequest.lastError ?? new ClusterError('no-responders', `the responders of ${topic} ended without a reply`)
+      );
     } finally {
-      this.#end(pending);
+      this.#end(openRequest);
     }
   }
 
@@ -133,17 +135,17 @@ export class BusRequests {
     closed: CancelToken,
   ): AsyncGenerator<BusEvent, void> {
     checkRequestManyOptions(options);
-    const pending = this.#start(topic, value, options);
-    closed.listen(() => pending.stop());
+    const openRequest = this.#start(topic, value, options);
+    closed.listen(() => openRequest.stop());
     let hasResponse = false;
     try {
-      for (let response = await pending.next(); response !== undefined; response = await pending.next()) {
+      for (let response = await openRequest.next(); response !== undefined; response = await openRequest.next()) {
         hasResponse = true;
         yield response;
       }
-      if (!hasResponse && !closed.cancelled && pending.lastError !== undefined) throw pending.lastError;
+      if (!hasResponse && !closed.cancelled && openRequest.lastError !== undefined) throw openRequest.lastError;
     } finally {
-      this.#end(pending);
+      this.#end(openRequest);
     }
   }
 
@@ -152,8 +154,8 @@ export class BusRequests {
    * responders outside groups.
    */
   serveRemote(request: BusRequest, source: string, sink: ResponseSink): ResponseSource {
-    const responders = this.#selectLocalResponders(request.topic, { ...request, foreign: true });
-    if (request.isQuestion === true) {
+    const responders = this.#selectLocalResponders(request.topic, { ...request, isFromOtherNode: true });
+    if (request.isProbe === true) {
       const isServedHere = responders.some((responder) => servesTopic(responder, request.topic));
       sink.onEnd(
         isServedHere ? undefined : new ClusterError('no-responders', `${request.topic} has no responder here`),
@@ -171,7 +173,7 @@ export class BusRequests {
 
   stop(reason: string): void {
     const stopped = new ClusterError('stopped', `${reason}; the request was not answered before`);
-    for (const pending of this.#openRequests) pending.fail(stopped);
+    for (const openRequest of this.#openRequests) openRequest.fail(stopped);
     for (const responder of this.#responders) this.remove(responder);
   }
 
@@ -183,7 +185,7 @@ export class BusRequests {
     const { signal } = options;
     const targets = this.#findTargets(topic, value, options);
     if (targets.length === 0) throw new ClusterError('no-responders', `no node responds on ${topic}`);
-    const pending = new OpenRequest({
+    const openRequest = new OpenRequest({
       clock,
       topic,
       timeoutMs: options.timeoutMs ?? requestTimeoutMs,
@@ -191,14 +193,14 @@ export class BusRequests {
       answersMax: options.answersMax,
       cancel: signal === undefined ? options.cancel : new AbortToken(signal),
     });
-    this.#openRequests.add(pending);
-    pending.start(targets);
-    return pending;
+    this.#openRequests.add(openRequest);
+    openRequest.start(targets);
+    return openRequest;
   }
 
-  #end(pending: OpenRequest): void {
-    pending.stop();
-    this.#openRequests.delete(pending);
+  #end(openRequest: OpenRequest): void {
+    openRequest.stop();
+    this.#openRequests.delete(openRequest);
   }
 
   #findTargets(
@@ -213,7 +215,9 @@ export class BusRequests {
     const targets = this.#targetsAmong(healthy, topic, evaluated, options);
     // These targets suffice if no node is suspected, or if one of them needs no probe and is thus certain to serve the
     // topic.
-    if (healthy.length === remote.length || targets.some(({ question }) => question === undefined)) return targets;
+    if (healthy.length === remote.length || targets.some(({ sendProbe: question }) => question === undefined)) {
+      return targets;
+    }
     // A suspected node is usually just slow, so do not report `no-responders` without trying it.
     return this.#targetsAmong(remote, topic, evaluated, options);
   }
@@ -228,11 +232,11 @@ export class BusRequests {
     const { self, outlet, origin, checkValues } = this.#deps;
     const key = options.key ?? topic;
     const headers = options.headers ?? noHeaders;
-    const winners = this.#chooseGroupNodes(topic, key, remote, options.exceptGroups ?? []);
+    const groupsByNode = this.#chooseGroupNodes(topic, key, remote, options.exceptGroups ?? []);
     const localResponders = this.#selectLocalResponders(topic, {
-      foreign: false,
+      isFromOtherNode: false,
       plain: true,
-      groups: winners.get(self.name) ?? [],
+      groups: groupsByNode.get(self.name) ?? [],
       key,
     });
     // The value in encoded form, if the caller already has that.
@@ -243,10 +247,10 @@ export class BusRequests {
       .filter((responder) => servesTopic(responder, topic))
       .map((responder) => ({
         node: self.name,
-        ask: (sink) => responder.handle(event, new LocalResponseSink(sink, origin, checkValues), timeoutMs),
+        sendRequest: (sink) => responder.handle(event, new LocalResponseSink(sink, origin, checkValues), timeoutMs),
       }));
     for (const responder of remote) {
-      const groups = winners.get(responder.node) ?? [];
+      const groups = groupsByNode.get(responder.node) ?? [];
       if (outlet === undefined || (responder.plain === 0 && groups.length === 0)) continue;
       const request = { topic, value: evaluated, packed, headers, timeoutMs, groups, plain: responder.plain > 0, key };
       targets.push(toTarget(outlet, responder, request));
@@ -262,7 +266,7 @@ export class BusRequests {
     const matching = this.#trie
       .find(topic)
       // The option `broker` accepts requests from other nodes, and `local` those of this node.
-      .match.filter((responder) => (selection.foreign ? responder.options.broker : responder.options.local))
+      .match.filter((responder) => (selection.isFromOtherNode ? responder.options.broker : responder.options.local))
       .filter((responder) => responder.filter.only === undefined || responder.filter.accepts(topic));
     const chosen = selection.plain ? matching.filter((responder) => responder.options.group === undefined) : [];
     for (const name of selection.groups) {
@@ -299,22 +303,22 @@ export class BusRequests {
       for (const { name, strategy, nodes } of remoteGroups) {
         const entry = groups.get(name) ?? { strategy, candidates: [] };
         groups.set(name, entry);
-        for (const member of nodes) entry.candidates.push(memberToCandidate(member));
+        for (const member of nodes) entry.candidates.push(nodeToCandidate(member));
       }
     }
     for (const name of except) groups.delete(name);
-    const winners = new Map<string, string[]>();
+    const groupsByNode = new Map<string, string[]>();
     for (const [name, { strategy, candidates }] of groups) {
       const winner = candidates[chooseCandidate(strategy, candidates, key, random)]?.name;
-      if (winner !== undefined) addWinner(winners, winner, name);
+      if (winner !== undefined) addWinner(groupsByNode, winner, name);
     }
-    return winners;
+    return groupsByNode;
   }
 }
 
 interface LocalSelection {
   /** True if the request comes from another node. */
-  readonly foreign: boolean;
+  readonly isFromOtherNode: boolean;
   readonly plain: boolean;
   readonly groups: readonly string[];
   /** The string that the group strategy `by-key` hashes to choose a member. */
@@ -326,10 +330,13 @@ interface LocalSelection {
  * pattern, unless the node must get the request anyway because it was chosen for a group.
  */
 function toTarget(outlet: Outlet, responder: RemoteResponder, request: BusRequest): RequestTarget {
-  const target: RequestTarget = { node: responder.node, ask: (sink) => outlet.sendRequest(responder, request, sink) };
+  const target: RequestTarget = {
+    node: responder.node,
+    sendRequest: (sink) => outlet.sendRequest(responder, request, sink),
+  };
   if (!responder.isUnsure || request.groups.length > 0) return target;
-  const probe = { ...request, value: null, headers: noHeaders, isQuestion: true };
-  return { ...target, question: (sink) => outlet.sendRequest(responder, probe, sink) };
+  const probe = { ...request, value: null, headers: noHeaders, isProbe: true };
+  return { ...target, sendProbe: (sink) => outlet.sendRequest(responder, probe, sink) };
 }
 
 /**

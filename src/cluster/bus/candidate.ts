@@ -9,7 +9,7 @@ import type { Candidate } from './machine/group.js';
 import type { RouteLane, RouteMember } from './outlet.js';
 
 /** Represents all of another node's members of a group as one candidate. */
-export function memberToCandidate(member: RouteMember): Candidate {
+export function nodeToCandidate(member: RouteMember): Candidate {
   const { node, epoch, order, members, inFlight, hasCapacity } = member;
   return { name: node, epoch, order, local: false, members, inFlight, isFull: !hasCapacity };
 }

@@ -29,7 +29,7 @@ export interface ConfirmDeps {
  * caller delivers the event to them itself.
  */
 export function publishConfirmed(
-  publisher: Pick<Publisher, 'publishLocal' | 'publishWatched'>,
+  publisher: Pick<Publisher, 'publishLocal' | 'publishObserved'>,
   deps: ConfirmDeps,
   { topic, value, choose }: { readonly topic: string; readonly value: unknown; readonly choose?: ChooseBypassed },
   options: ConfirmOptions,
@@ -38,12 +38,12 @@ export function publishConfirmed(
     checkConfirmOptions(options);
     const { clock, deadlines, self } = deps;
     const { level = 'delivered', timeoutMs = 5000 } = options;
-    const done = level === 'handled' ? new Barrier() : undefined;
+    const localHandlers = level === 'handled' ? new Barrier() : undefined;
     // Fast path: `publishLocal` returns `undefined`, without publishing, if the event needs groups or other nodes.
-    const receipt = choose === undefined ? publisher.publishLocal(topic, value, options, done) : undefined;
-    if (receipt !== undefined) return new LocalConfirmation(deps, receipt, done, resolve).begin(timeoutMs);
-    const confirmation = new Confirmation(self, level, done, choose);
-    confirmation.begin(publisher.publishWatched(topic, value, options, confirmation));
+    const receipt = choose === undefined ? publisher.publishLocal(topic, value, options, localHandlers) : undefined;
+    if (receipt !== undefined) return new LocalConfirmation(deps, receipt, localHandlers, resolve).begin(timeoutMs);
+    const confirmation = new Confirmation(self, level, localHandlers, choose);
+    confirmation.begin(publisher.publishObserved(topic, value, options, confirmation));
     deadlines.set(confirmation, after(clock.now(), timeoutMs));
     confirmation.whenDone((report) => {
       deadlines.cancel(confirmation);
@@ -63,7 +63,7 @@ class LocalConfirmation implements WheelEntry {
   wheelTick = 0;
   readonly #deps: ConfirmDeps;
   readonly #receipt: Receipt;
-  readonly #done: Barrier | undefined;
+  readonly #localHandlers: Barrier | undefined;
   readonly #resolve: (report: ConfirmReport) => void;
 
   constructor(
@@ -74,17 +74,17 @@ class LocalConfirmation implements WheelEntry {
   ) {
     this.#deps = deps;
     this.#receipt = receipt;
-    this.#done = done;
+    this.#localHandlers = done;
     this.#resolve = resolve;
   }
 
   begin(timeoutMs: number): void {
-    const done = this.#done;
-    if (done === undefined || this.#receipt.local === 0) return this.#report(noMissing);
-    done.settle(true);
+    const localHandlers = this.#localHandlers;
+    if (localHandlers === undefined || this.#receipt.local === 0) return this.#report(noMissing);
+    localHandlers.settle(true);
     // The initial count is now released, so the barrier is still closed only if a handler has not finished.
-    if (!done.isOpen) this.#deps.deadlines.set(this, after(this.#deps.clock.now(), timeoutMs));
-    done.whenOpen(() => this.#end(done));
+    if (!localHandlers.isOpen) this.#deps.deadlines.set(this, after(this.#deps.clock.now(), timeoutMs));
+    localHandlers.whenOpen(() => this.#end(localHandlers));
   }
 
   onDeadline(): void {
@@ -130,9 +130,9 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
   #sendResult: ObservedPublish | undefined;
   /** The target node of each copy that has no outcome yet. */
   readonly #pendingNodes: string[] = [];
-  readonly #confirmed: string[] = [];
+  readonly #confirmedNodes: string[] = [];
   /** The latest failure of each node that had one. */
-  #missing: Map<string, ConfirmReport['missing'][number]['why'] | 'invalid'> | undefined;
+  #failuresByNode: Map<string, ConfirmReport['missing'][number]['why'] | 'invalid'> | undefined;
   /** Nodes that certainly did not handle their copy, and so are excluded when a group chooses again. */
   #excludedNodes: Set<string> | undefined;
   /** Callbacks that notify the lanes when nobody is waiting any more, so that they release the event. */
@@ -143,14 +143,19 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
   #hasEnded = false;
   #onDone: ((report: ConfirmReport) => void) | undefined;
 
-  constructor(self: string, level: ConfirmLevel, done: Barrier | undefined, choose: ChooseBypassed | undefined) {
+  constructor(
+    self: string,
+    level: ConfirmLevel,
+    localHandlers: Barrier | undefined,
+    choose: ChooseBypassed | undefined,
+  ) {
     this.choose = choose;
     this.#self = self;
     this.level = level;
-    this.done = done;
+    this.done = localHandlers;
   }
 
-  get confirming(): ConfirmListener {
+  get confirmListener(): ConfirmListener {
     return this;
   }
 
@@ -173,11 +178,11 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
   }
 
   /** Takes the result of sending, and processes the outcomes that arrived earlier. */
-  begin(watched: ObservedPublish): void {
-    const { accepted, refused, receipt } = watched;
+  begin(sendResult: ObservedPublish): void {
+    const { accepted, refused, receipt } = sendResult;
     const early = this.#earlyOutcomes ?? noOutcomes;
     this.#earlyOutcomes = undefined;
-    this.#sendResult = watched;
+    this.#sendResult = sendResult;
     if (receipt.local > 0) this.#trackLocal(this.done);
     this.#trackCopies(accepted, refused);
     for (const [copy, outcome] of early) this.#recordOutcome(copy, outcome);
@@ -192,28 +197,28 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
   /** Produces the report. Copies without an outcome count as having missed the deadline. */
   #end(): void {
     const run = this.#onDone;
-    const watched = this.#sendResult;
-    if (run === undefined || watched === undefined) return;
+    const sendResult = this.#sendResult;
+    if (run === undefined || sendResult === undefined) return;
     this.#onDone = undefined;
     this.#hasEnded = true;
     for (const release of this.#releases) release();
     this.#releases.length = 0;
-    const { local, nodes, groups, dropped } = watched.receipt;
+    const { local, nodes, groups, dropped } = sendResult.receipt;
     run({ local, nodes, groups, dropped, ...this.#outcome() });
   }
 
   #outcome(): Pick<ConfirmReport, 'confirmed' | 'missing' | 'resent'> {
     const resent = this.#resent;
-    if (this.#pendingNodes.length === 0 && this.#missing === undefined && this.#confirmed.length === 1) {
+    if (this.#pendingNodes.length === 0 && this.#failuresByNode === undefined && this.#confirmedNodes.length === 1) {
       // Fast path for the common case, in which the only recipient has confirmed.
-      return { confirmed: this.#confirmed, missing: noMissing, resent };
+      return { confirmed: this.#confirmedNodes, missing: noMissing, resent };
     }
-    const reasonsByNode = (this.#missing ??= new Map());
+    const reasonsByNode = (this.#failuresByNode ??= new Map());
     for (const node of this.#pendingNodes) if (!reasonsByNode.has(node)) reasonsByNode.set(node, 'deadline');
     const missing = Array.from(reasonsByNode, ([node, reason]) =>
       reason === 'invalid' ? ({ node, why: 'handler-failed', isFinal: true } as const) : { node, why: reason },
     );
-    const confirmed = [...new Set(this.#confirmed)].filter((node) => !reasonsByNode.has(node)).toSorted();
+    const confirmed = [...new Set(this.#confirmedNodes)].filter((node) => !reasonsByNode.has(node)).toSorted();
     return { confirmed, missing, resent };
   }
 
@@ -226,20 +231,20 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
    * Records that a local subscription got the event. At the level `handled`, this node confirms when the barrier of its
    * handlers opens. At the other levels there is no barrier, and it confirms immediately.
    */
-  #trackLocal(done: Barrier | undefined): void {
-    if (done === undefined) {
-      this.#confirmed.push(this.#self);
+  #trackLocal(localHandlers: Barrier | undefined): void {
+    if (localHandlers === undefined) {
+      this.#confirmedNodes.push(this.#self);
       return;
     }
     this.#pendingNodes.push(this.#self);
     const copy = { node: this.#self, won: noGroups };
-    done.whenOpen(() => {
+    localHandlers.whenOpen(() => {
       // `invalid` means that the same event would fail again, and `handler-dropped` that a subscription dropped it.
-      const errorOutcome = done.isFinal ? 'invalid' : 'handler-failed';
-      const failure = done.hasDropped ? 'handler-dropped' : errorOutcome;
-      this.#recordOutcome(copy, done.failed > 0 ? failure : 'confirmed');
+      const errorOutcome = localHandlers.isFinal ? 'invalid' : 'handler-failed';
+      const failure = localHandlers.hasDropped ? 'handler-dropped' : errorOutcome;
+      this.#recordOutcome(copy, localHandlers.failed > 0 ? failure : 'confirmed');
     });
-    done.settle(true);
+    localHandlers.settle(true);
   }
 
   #recordOutcome(copy: EventCopy, outcome: ConfirmOutcome): void {
@@ -247,7 +252,7 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
     const index = this.#hasEnded ? -1 : this.#pendingNodes.indexOf(copy.node);
     if (index < 0) return;
     this.#pendingNodes.splice(index, 1);
-    if (outcome === 'confirmed') this.#confirmed.push(copy.node);
+    if (outcome === 'confirmed') this.#confirmedNodes.push(copy.node);
     else this.#recordFailure(copy, outcome);
     if (this.#pendingNodes.length === 0) this.#end();
   }
@@ -257,12 +262,12 @@ class Confirmation implements PublishObserver, ConfirmListener, WheelEntry {
     // which are recognized by passing `choose`, get the more precise `dropped`.
     const dropped = this.choose === undefined ? 'handler-failed' : 'dropped';
     const why = outcome === 'handler-dropped' ? dropped : outcome;
-    (this.#missing ??= new Map()).set(copy.node, why === 'unsent' ? 'link-lost' : why);
+    (this.#failuresByNode ??= new Map()).set(copy.node, why === 'unsent' ? 'link-lost' : why);
     if (outcome !== 'unsent' && outcome !== 'refused' && outcome !== 'dropped') return;
     // No handler has seen this copy. Each group that relied on this node can therefore choose a member elsewhere,
     // without the risk of handling the event twice.
     const excludedNodes = (this.#excludedNodes ??= new Set()).add(copy.node);
-    const retry = this.#sendResult?.regroup(copy.won, excludedNodes);
+    const retry = this.#sendResult?.chooseOtherMembers(copy.won, excludedNodes);
     if (retry === undefined) return;
     if (retry.isLocal) this.#trackLocal(retry.done);
     this.#trackCopies(retry.sent.accepted, retry.sent.refused);

@@ -49,7 +49,7 @@ export function createBypass(deps: BypassDeps): BusBypass {
           // Reuse the confirmation logic with a substitute publisher. It declines the fast path for local delivery, and
           // sends the event only to the group.
           publishLocal: () => undefined,
-          publishWatched: (_topic, _value, _options, watch) => publisher.passOn(event, group, except, watch),
+          publishObserved: (_topic, _value, _options, watch) => publisher.redeliverToGroup(event, group, except, watch),
         },
         deps,
         { topic: event.topic, value: event.value },

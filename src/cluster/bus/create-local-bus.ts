@@ -41,7 +41,7 @@ export interface LocalBusOptions extends Given<typeof localBusFields> {}
  * `stop` ends every subscription. Throws `invalid-options`.
  */
 export function createLocalBus(input: LocalBusOptions = {}): EventBus & { stop(): void } {
-  const options = read(localBusFields, input, { of: 'createLocalBus' });
+  const options = read(localBusFields, input, { ownerName: 'createLocalBus' });
   const { name, random = createNodeRandom() } = options;
   // Keep the process alive while a request waits for its response or deadline.
   const clock = options.clock ?? withProcessKeptAlive(new NodeClock());

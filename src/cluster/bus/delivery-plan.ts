@@ -88,8 +88,8 @@ export function buildPlan(subscribers: readonly Subscriber[], topic: string | un
     topic === undefined
       ? subscribers
       : subscribers.filter(({ filter }) => filter.only === undefined || filter.accepts(topic));
-  const [only] = matching;
-  if (matching.length === 1 && only?.isPlain === true) return new SinglePlan(only);
+  const [first] = matching;
+  if (matching.length === 1 && first?.isPlain === true) return new SinglePlan(first);
   if (matching.every(({ options }) => options.local && options.broker && !hasOwnLane(options))) {
     const recipients = buildRecipients(matching);
     return { own: recipients, foreign: recipients };
@@ -114,9 +114,9 @@ function arePlainAndSorted(subscribers: readonly Subscriber[]): boolean {
   return true;
 }
 
-function toPlainRecipients(plain: readonly Subscriber[]): Recipients {
-  const receipt = Object.freeze({ local: plain.length, nodes: 0, groups: 0, dropped: 0 });
-  return { plain, only: undefined, groups: [], soleMembers: undefined, tiered: false, receipt };
+function toPlainRecipients(ungrouped: readonly Subscriber[]): Recipients {
+  const receipt = Object.freeze({ local: ungrouped.length, nodes: 0, groups: 0, dropped: 0 });
+  return { plain: ungrouped, only: undefined, groups: [], soleMembers: undefined, tiered: false, receipt };
 }
 
 /**
@@ -126,8 +126,8 @@ function toPlainRecipients(plain: readonly Subscriber[]): Recipients {
 class SinglePlan implements DeliveryPlan, Recipients {
   readonly only: Subscriber;
 
-  constructor(only: Subscriber) {
-    this.only = only;
+  constructor(subscriber: Subscriber) {
+    this.only = subscriber;
   }
 
   get own(): Recipients {
@@ -160,17 +160,17 @@ function buildRecipients(subscribers: readonly Subscriber[]): Recipients {
   const sorted = subscribers.toSorted(
     (left, right) => left.options.priority - right.options.priority || left.order - right.order,
   );
-  const plain = sorted.filter(({ options }) => options.group === undefined);
+  const ungrouped = sorted.filter(({ options }) => options.group === undefined);
   const firstPriority = sorted[0]?.options.priority;
   const groups = collectGroups(sorted);
-  const hasOneMemberPerGroup = groups.length > 0 && plain.length + groups.length === sorted.length;
+  const hasOneMemberPerGroup = groups.length > 0 && ungrouped.length + groups.length === sorted.length;
   return {
-    plain,
-    only: plain.length === 1 ? plain[0] : undefined,
+    plain: ungrouped,
+    only: ungrouped.length === 1 ? ungrouped[0] : undefined,
     groups,
     soleMembers: hasOneMemberPerGroup ? sorted.filter(({ options }) => options.group !== undefined) : undefined,
     tiered: sorted.some(({ options }) => options.priority !== firstPriority),
-    receipt: Object.freeze({ local: plain.length, nodes: 0, groups: 0, dropped: 0 }),
+    receipt: Object.freeze({ local: ungrouped.length, nodes: 0, groups: 0, dropped: 0 }),
   };
 }
 

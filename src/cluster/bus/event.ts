@@ -26,8 +26,8 @@ export class SharedEvent implements BusEvent {
    * True if the event arrived from another node for a subscription with `overflow: 'block'`, which has already reserved
    * queue space for it.
    */
-  readonly isPromised: boolean;
-  readonly #mark: string | undefined;
+  readonly hasReservedSpace: boolean;
+  readonly #bypassHeaderValue: string | undefined;
   #packed: Uint8Array | undefined;
 
   constructor(topic: string, value: unknown, metadata: EventMetadata) {
@@ -36,8 +36,8 @@ export class SharedEvent implements BusEvent {
     this.headers = metadata.headers;
     this.source = metadata.source;
     this.expiresAt = metadata.expiresAt;
-    this.isPromised = metadata.isPromised === true;
-    this.#mark = metadata.mark;
+    this.hasReservedSpace = metadata.isPromised === true;
+    this.#bypassHeaderValue = metadata.mark;
     this.#packed = metadata.packed;
   }
 
@@ -58,7 +58,7 @@ export class SharedEvent implements BusEvent {
    * event as well.
    */
   isBypassing(subscription: string | undefined): boolean {
-    return this.#mark !== undefined && isBypassed(this.#mark, this.topic, subscription);
+    return this.#bypassHeaderValue !== undefined && isBypassed(this.#bypassHeaderValue, this.topic, subscription);
   }
 }
 

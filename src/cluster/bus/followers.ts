@@ -35,7 +35,7 @@ export class Followers {
    * subscription to `/trace/room/{id}` follows the traces of `/room/1`. The prefixes have a leading slash, so a topic
    * that was written without one cannot be ruled out.
    */
-  mayFollow(topic: string): boolean {
+  mayBeTraced(topic: string): boolean {
     this.#tracedPrefixes ??= [
       ...new Set([...this.#patterns.values()].flat().flatMap(({ text }) => tracedPrefixOf(text))),
     ];
@@ -67,12 +67,12 @@ export function isTelemetryTopic(topic: string): boolean {
  * Checks whether this is one of the internal topics on which nodes report commands and alarms to the device history,
  * such as `/scalebus/history/boiler/b1/alarm`. A tenant or another prefix may precede it.
  */
-export function isNoteTopic(topic: string): boolean {
-  return namesNotes(topic) && /\/scalebus\/history\/(?:[^/]+\/[^/]+\/(?:command|alarm)|alarm)\/?$/.test(topic);
+export function isHistoryRecordTopic(topic: string): boolean {
+  return namesHistoryTopics(topic) && /\/scalebus\/history\/(?:[^/]+\/[^/]+\/(?:command|alarm)|alarm)\/?$/.test(topic);
 }
 
 /** Checks whether a pattern names the internal topics of the device history explicitly. `/**` does not receive them. */
-export function namesNotes(pattern: string): boolean {
+export function namesHistoryTopics(pattern: string): boolean {
   return pattern.includes('/scalebus/history/');
 }
 
@@ -82,7 +82,7 @@ export function namesNotes(pattern: string): boolean {
  * which an application's own events on the same topics do not have.
  */
 export function isForFollowers({ topic, headers }: Pick<BusEvent, 'topic' | 'headers'>): boolean {
-  return headers[traceTopicHeader] === '' && (isTelemetryTopic(topic) || isNoteTopic(topic));
+  return headers[traceTopicHeader] === '' && (isTelemetryTopic(topic) || isHistoryRecordTopic(topic));
 }
 
 /**

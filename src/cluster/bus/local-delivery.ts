@@ -5,7 +5,7 @@ import { type AsyncContext, captureContext } from '../../io/nodejs/async-context
 import { chooseCandidate, type Candidate } from './machine/group.js';
 import { TopicTrie, type TopicMatch } from './machine/topic-trie.js';
 import { noHeaders, type SharedEvent } from './event.js';
-import { isForFollowers, isTelemetryTopic, namesNotes } from './followers.js';
+import { isForFollowers, isTelemetryTopic, namesHistoryTopics } from './followers.js';
 import { Barrier } from './barrier.js';
 import {
   buildPlan,
@@ -93,11 +93,13 @@ export class LocalDelivery {
    * how many subscriptions accepted the event. A re-entrant call queues the event, and returns the number of
    * recipients.
    */
-  deliver(recipients: Recipients, chosen: readonly Subscriber[], event: SharedEvent, done?: Barrier): number {
-    if (this.#delivering) return this.#defer({ recipients, chosen, event, done, context: captureContext() });
+  deliver(recipients: Recipients, chosen: readonly Subscriber[], event: SharedEvent, handlersDone?: Barrier): number {
+    if (this.#delivering) {
+      return this.#defer({ recipients, chosen, event, done: handlersDone, context: captureContext() });
+    }
     this.#delivering = true;
     try {
-      const acceptedCount = deliverNow(recipients, chosen, event, done);
+      const acceptedCount = deliverNow(recipients, chosen, event, handlersDone);
       this.#deliverDeferred();
       return acceptedCount;
     } finally {
@@ -141,8 +143,8 @@ function deliverNow(
   }
   if (recipients.tiered) return deliverTiers([...recipients.plain, ...chosen].toSorted(byPriority), event, done);
   let acceptedCount = 0;
-  const { only } = recipients;
-  if (only !== undefined) acceptedCount = only.offer(event, undefined, done) ? 1 : 0;
+  const { only: soleUngrouped } = recipients;
+  if (soleUngrouped !== undefined) acceptedCount = soleUngrouped.offer(event, undefined, done) ? 1 : 0;
   else acceptedCount = offerEach(recipients.plain, event, done);
   for (let index = 0; index < chosen.length; index += 1) {
     if (chosen[index]?.offer(event, undefined, done) === true) acceptedCount += 1;
@@ -156,15 +158,15 @@ function deliverNow(
  * while an operator subscribes to `/logging/**`, and a rule for `/**` must not start acting on them because of that.
  */
 function offerToFollowers(all: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
-  const isNamed = isTelemetryTopic(event.topic) ? isTelemetryTopic : namesNotes;
-  const followers = all.filter(({ filter }) => filter.matching(event.topic).some((text) => isNamed(text)));
+  const namesTopicExplicitly = isTelemetryTopic(event.topic) ? isTelemetryTopic : namesHistoryTopics;
+  const followers = all.filter(({ filter }) => filter.matching(event.topic).some((text) => namesTopicExplicitly(text)));
   return deliverTiers(followers.toSorted(byPriority), event, done);
 }
 
-function offerEach(plain: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
+function offerEach(subscribers: readonly Subscriber[], event: SharedEvent, done: Barrier | undefined): number {
   let acceptedCount = 0;
-  for (let index = 0; index < plain.length; index += 1) {
-    if (plain[index]?.offer(event, undefined, done) === true) acceptedCount += 1;
+  for (let index = 0; index < subscribers.length; index += 1) {
+    if (subscribers[index]?.offer(event, undefined, done) === true) acceptedCount += 1;
   }
   return acceptedCount;
 }
@@ -200,7 +202,9 @@ function deliverTiers(sorted: readonly Subscriber[], event: SharedEvent, done: B
 function closeTier(tier: Barrier | undefined, done: Barrier | undefined): void {
   if (tier === undefined) return;
   done?.hold();
-  if (done !== undefined) tier.whenOpen(() => (tier.hasDropped ? done.drop() : done.settle(tier.failed === 0)));
+  if (done !== undefined) {
+    tier.whenOpen(() => (tier.hasDropped ? done.failAsDropped() : done.settle(tier.failed === 0)));
+  }
   tier.settle(true);
 }
 

@@ -10,12 +10,12 @@ import type { ResponseSink, ResponseSource } from './responses.js';
 export interface RequestTarget {
   readonly node: string;
   /** Sends the request. `sink` receives the responses, and the returned handle grants credit for more or cancels. */
-  readonly ask: (sink: ResponseSink) => ResponseSource;
+  readonly sendRequest: (sink: ResponseSink) => ResponseSource;
   /**
    * Checks whether the node has a responder for the topic, without running a handler. Ending without an error means
    * yes. If this is defined, the request itself is sent only after a yes.
    */
-  readonly question?: (sink: ResponseSink) => ResponseSource;
+  readonly sendProbe?: (sink: ResponseSink) => ResponseSource;
 }
 
 export interface OpenRequestOptions {
@@ -45,9 +45,9 @@ export interface OpenRequestOptions {
 export class OpenRequest {
   readonly #options: OpenRequestOptions;
   /** The handle for granting credit to each running target or cancelling it, by target index. */
-  readonly #sources = new Map<number, ResponseSource>();
+  readonly #handles = new Map<number, ResponseSource>();
   /** Responses that have not been read yet, each with the index of its target. */
-  readonly #responses: { readonly event: BusEvent; readonly source: number }[] = [];
+  readonly #responses: { readonly event: BusEvent; readonly targetIndex: number }[] = [];
   readonly #cleanups: (() => void)[] = [];
   /** Indexes of the targets that have ended. A target can end before its handle is registered. */
   readonly #ended = new Set<number>();
@@ -96,8 +96,8 @@ export class OpenRequest {
     this.#restartStallTimer();
     targets.forEach((target, index) => {
       if (this.#hasEnded) return;
-      if (target.question === undefined) this.#send(target, index);
-      else this.#probeThenSend(target, target.question, index);
+      if (target.sendProbe === undefined) this.#send(target, index);
+      else this.#probeThenSend(target, target.sendProbe, index);
     });
   }
 
@@ -108,7 +108,7 @@ export class OpenRequest {
     for (;;) {
       const response = this.#responses.shift();
       if (response !== undefined) {
-        this.#sources.get(response.source)?.request(1);
+        this.#handles.get(response.targetIndex)?.request(1);
         this.#readCount += 1;
         if (this.#readCount === this.#options.answersMax) this.stop();
         return response.event;
@@ -132,12 +132,12 @@ export class OpenRequest {
     this.#responses.length = 0;
   }
 
-  #send({ node, ask }: RequestTarget, index: number): void {
+  #send({ node, sendRequest: send }: RequestTarget, index: number): void {
     this.#isSent = true;
-    this.#trackSource(index, ask(this.#sinkFor(node, index)));
+    this.#trackHandle(index, send(this.#sinkFor(node, index)));
   }
 
-  #probeThenSend(target: RequestTarget, probe: RequestTarget['ask'], index: number): void {
+  #probeThenSend(target: RequestTarget, probe: RequestTarget['sendRequest'], index: number): void {
     const onEnd = (error: ClusterError | undefined): void => {
       if (this.#hasEnded) return;
       this.#probingCount -= 1;
@@ -149,7 +149,7 @@ export class OpenRequest {
     };
     this.#probingCount += 1;
     this.#unconfirmedNodes.add(target.node);
-    this.#trackSource(index, probe({ onResponse: () => undefined, onEnd }));
+    this.#trackHandle(index, probe({ onResponse: () => undefined, onEnd }));
   }
 
   /** Ends the request when no target can respond any more. */
@@ -163,9 +163,9 @@ export class OpenRequest {
   /**
    * Registers the handle of a target, unless the request or the target ended synchronously while it was being started.
    */
-  #trackSource(index: number, source: ResponseSource): void {
-    if (this.#hasEnded) source.cancel();
-    else if (!this.#ended.has(index)) this.#sources.set(index, source);
+  #trackHandle(index: number, handle: ResponseSource): void {
+    if (this.#hasEnded) handle.cancel();
+    else if (!this.#ended.has(index)) this.#handles.set(index, handle);
   }
 
   #sinkFor(node: string, index: number): ResponseSink {
@@ -174,12 +174,12 @@ export class OpenRequest {
         if (this.#hasEnded) return;
         // `packed` is the value in encoded form, if the responder has already produced it.
         const metadata = { headers, source: node, expiresAt: undefined, packed: takePackedPart(value) };
-        this.#responses.push({ event: new SharedEvent(this.#options.topic, value, metadata), source: index });
+        this.#responses.push({ event: new SharedEvent(this.#options.topic, value, metadata), targetIndex: index });
         this.#restartStallTimer();
         this.#wakeUp();
       },
       onEnd: (error) => {
-        this.#sources.delete(index);
+        this.#handles.delete(index);
         this.#ended.add(index);
         if (error !== undefined && (isHandlerError(error) || !isHandlerError(this.#lastError))) this.#lastError = error;
         this.#openCount -= 1;
@@ -201,8 +201,8 @@ export class OpenRequest {
     this.#error = error;
     this.#cancelStall?.();
     for (const cleanUp of this.#cleanups) cleanUp();
-    for (const source of this.#sources.values()) source.cancel();
-    this.#sources.clear();
+    for (const source of this.#handles.values()) source.cancel();
+    this.#handles.clear();
     this.#wakeUp();
   }
 

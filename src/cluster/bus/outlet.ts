@@ -44,7 +44,7 @@ export interface Outlet {
   updated(subscriber: Subscriber, before: SubscriptionFilter): void;
   unsubscribed(subscriber: Subscriber): void;
   /** Announces a responder. `before` is its previous filter, or `undefined` if it is new. */
-  responding(responder: Responder, before?: SubscriptionFilter): void;
+  announceResponder(responder: Responder, before?: SubscriptionFilter): void;
   respondingEnded(responder: Responder): void;
   /**
    * Calls `done` once, when every peer knows the current subscriptions of this node. The returned function stops

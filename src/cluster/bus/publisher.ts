@@ -8,7 +8,7 @@ import { chooseCandidate, isFreeStrategy, legacyNameOf, type Candidate } from '.
 import type { BusEvent, CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';
 import { type Bypassed, type ChooseBypassed, applyBypass } from './bypass.js';
 import { bypassHeader, groupOnlyMark } from './bypass-mark.js';
-import { addWinner, laneToCandidate, memberToCandidate } from './candidate.js';
+import { addWinner, laneToCandidate, nodeToCandidate } from './candidate.js';
 import { noHeaders, OwnEvent, SharedEvent, type EventMetadata } from './event.js';
 import { checkHeaderStrings } from './event-options.js';
 import type { ExplainedGroup } from './explain.js';
@@ -63,7 +63,7 @@ export interface PublisherDeps {
  *   it.
  * - The publisher chooses the node for each group. That node chooses the member, except that the publisher also chooses
  *   among lossless members, which have their own lanes.
- * - A group chooses again only for a confirmed event whose copy was certainly not handled, or through `passOn`.
+ * - A group chooses again only for a confirmed event whose copy was certainly not handled, or through `redeliverToGroup`.
  */
 export class Publisher {
   readonly #deps: PublisherDeps;
@@ -87,9 +87,9 @@ export class Publisher {
     const found = this.#delivery.find(topic);
     const recipients = found.match.own;
     const route = this.#outlet?.find(found.topic);
-    const hasGroups = isElecting(recipients.groups, route, options);
+    const hasGroups = hasGroupsToChoose(recipients.groups, route, options);
     const hasRemoteReceivers = route !== undefined && !route.empty && (!route.isPlain || route.receipt.nodes > 0);
-    if (hasRemoteReceivers && route.isPlain && !hasGroups && isBare(options)) {
+    if (hasRemoteReceivers && route.isPlain && !hasGroups && hasNoOptionsToSend(options)) {
       return this.#publishPlain(found.topic, { recipients, route }, value);
     }
     if (hasRemoteReceivers || hasGroups) {
@@ -111,7 +111,7 @@ export class Publisher {
     return (
       route === undefined ||
       route.empty ||
-      (route.isPlain && route.receipt.nodes === 0 && !isElecting([], route, options))
+      (route.isPlain && route.receipt.nodes === 0 && !hasGroupsToChoose([], route, options))
     );
   }
 
@@ -130,11 +130,11 @@ export class Publisher {
    * Publishes an event whose publisher waits for a confirmation. The observer gets the outcomes from other nodes, and
    * its barrier stays closed until the local handlers have finished.
    */
-  publishWatched(topic: string, value: unknown, options: PublishOptions, watch: PublishObserver): ObservedPublish {
+  publishObserved(topic: string, value: unknown, options: PublishOptions, observer: PublishObserver): ObservedPublish {
     const draft = this.#runHooks(topic, value, options);
-    if (draft === undefined) return nothingWatched;
+    if (draft === undefined) return nothingPublished;
     const evaluated = this.#evaluate(draft.value);
-    const event = this.#route(draft, evaluated, watch.choose, watch);
+    const event = this.#route(draft, evaluated, observer.choose, observer);
     let sent = noSend;
     const receipt = this.#publishRouted(event, evaluated, (result) => {
       sent = result;
@@ -143,7 +143,7 @@ export class Publisher {
       receipt,
       accepted: sent.accepted,
       refused: sent.refused,
-      regroup: (groups, lost) => this.#sendAgain(event, evaluated, groups, lost),
+      chooseOtherMembers: (groups, lost) => this.#sendAgain(event, evaluated, groups, lost),
     };
   }
 
@@ -181,10 +181,15 @@ export class Publisher {
    * Hands an event that one member of a group has not handled to another member, and to nobody else. `except` lists
    * other nodes that must not be chosen.
    */
-  passOn(event: BusEvent, group: string, except: readonly string[], watch: PublishObserver): ObservedPublish {
+  redeliverToGroup(
+    event: BusEvent,
+    group: string,
+    except: readonly string[],
+    observer: PublishObserver,
+  ): ObservedPublish {
     const { topic, value, headers } = event;
     const ttlMs = (OwnEvent.findExpiry(event) ?? Infinity) - this.#deps.clock.now();
-    if (ttlMs < 0) return nothingWatched;
+    if (ttlMs < 0) return nothingPublished;
     // `groupOnlyMark` makes the receiving node deliver the event to the group alone. Check that it fits into the
     // headers.
     checkHeaderStrings({ [bypassHeader]: groupOnlyMark, ...headers });
@@ -194,20 +199,20 @@ export class Publisher {
       topic,
       broadcast,
       options: { headers, ...(ttlMs < Infinity && { ttlMs }) },
-      watch,
+      watch: observer,
       mark: groupOnlyMark,
     };
     const { sent, isLocal, done } = this.#sendAgain(routed, value, [group], new Set(except));
     // The barriers are countdown latches. If a member on this node was chosen, it has a new barrier: keep the caller's
     // closed until that one opens, and release the count with which the new one started.
-    watch.done?.hold();
-    done?.whenOpen(() => watch.done?.settle(done.failed === 0));
+    observer.done?.hold();
+    done?.whenOpen(() => observer.done?.settle(done.failed === 0));
     done?.settle(true);
     return {
       receipt: { ...emptyReceipt, local: Number(isLocal), nodes: sent.nodes },
       accepted: sent.accepted,
       refused: sent.refused,
-      regroup: (groups, lost) => this.#sendAgain(routed, value, groups, new Set([...except, ...lost])),
+      chooseOtherMembers: (groups, lost) => this.#sendAgain(routed, value, groups, new Set([...except, ...lost])),
     };
   }
 
@@ -260,7 +265,7 @@ export class Publisher {
     return this.#publishRouted(this.#route(draft, draft.value, undefined), draft.value);
   }
 
-  #route(draft: Draft, value: unknown, choose: ChooseBypassed | undefined, watch?: PublishObserver): RoutedEvent {
+  #route(draft: Draft, value: unknown, choose: ChooseBypassed | undefined, observer?: PublishObserver): RoutedEvent {
     const { topic, match } = this.#delivery.find(draft.topic);
     const { options, mark, later, subscriptions } =
       choose === undefined ? { options: draft.options } : applyBypass({ ...draft, topic, value }, choose);
@@ -271,7 +276,7 @@ export class Publisher {
       recipients: match.own,
       route,
       options,
-      watch,
+      watch: observer,
       mark,
       later,
       bypassed: subscriptions,
@@ -305,10 +310,11 @@ export class Publisher {
     // To other nodes first: events that local handlers publish in response must not overtake this one.
     const sent = hasRemoteReceivers ? this.#send(routed, evaluated, election.winners) : noSend;
     onSent?.(sent);
-    const expected = recipients.receipt.local + election.chosen.length;
+    const expected = recipients.receipt.local + election.localMembers.length;
     const event =
       expected === 0 ? undefined : new SharedEvent(routed.topic, evaluated, this.#metadataOf(options, routed.mark));
-    const local = event === undefined ? 0 : this.#delivery.deliver(recipients, election.chosen, event, watch?.done);
+    const local =
+      event === undefined ? 0 : this.#delivery.deliver(recipients, election.localMembers, event, watch?.done);
     const dropped = sent.dropped + election.dropped + expected - local;
     return { local, nodes: sent.nodes, groups: election.groups, dropped };
   }
@@ -326,7 +332,7 @@ export class Publisher {
       key: options.key,
       ttlMs: options.ttlMs,
       winners,
-      confirm: watch?.confirming,
+      confirm: watch?.confirmListener,
       later: routed.later,
       bypassed: routed.bypassed,
     });
@@ -338,8 +344,8 @@ export class Publisher {
     value: unknown,
     groups: readonly string[],
     excludedNodes: ReadonlySet<string>,
-  ): Regrouped {
-    if (groups.length === 0 || this.#outlet === undefined) return nothingRegrouped;
+  ): RetryResult {
+    if (groups.length === 0 || this.#outlet === undefined) return nothingRetried;
     const names = new Set(groups);
     const patterns = routed.broadcast ? parsePattern(routed.topic) : undefined;
     const recipients = (patterns ? this.#delivery.findOverlap(patterns) : this.#delivery.find(routed.topic).match).own;
@@ -358,23 +364,23 @@ export class Publisher {
     const election = this.#elect(retry, excludedNodes);
     const sent =
       election.winners === undefined ? noSend : this.#send({ ...retry, route: undefined }, value, election.winners);
-    if (election.chosen.length === 0) return { sent, isLocal: false, done: undefined };
+    if (election.localMembers.length === 0) return { sent, isLocal: false, done: undefined };
     // The barrier of the first attempt may already be open.
     const done = routed.watch?.done === undefined ? undefined : new Barrier();
     const event = new SharedEvent(routed.topic, value, this.#metadataOf(routed.options));
     // The current async context belongs to whatever reported the failure of the first member, not to the publisher. The
     // new handler must not inherit it.
-    const isLocal = runOutside(() => this.#delivery.deliver(retry.recipients, election.chosen, event, done)) > 0;
+    const isLocal = runOutside(() => this.#delivery.deliver(retry.recipients, election.localMembers, event, done)) > 0;
     return { sent, isLocal, done };
   }
 
   #elect(routed: RoutedEvent, except: ReadonlySet<string> | undefined): Election {
     const { recipients, route } = routed;
     const remoteGroups = route?.groups ?? noGroups;
-    if (!isElecting(recipients.groups, route, routed.options)) return noElection;
+    if (!hasGroupsToChoose(recipients.groups, route, routed.options)) return noElection;
     const { soleMembers } = recipients;
     if (soleMembers !== undefined && remoteGroups.length === 0 && routed.options.exceptGroups === undefined) {
-      return { chosen: soleMembers, groups: soleMembers.length, dropped: 0, winners: undefined };
+      return { localMembers: soleMembers, groups: soleMembers.length, dropped: 0, winners: undefined };
     }
     const tenant = findBusTenant(routed.topic);
     // Each of a tenant's rules is a group, so one event can need hundreds of choices. They take time on this node even
@@ -419,7 +425,7 @@ export class Publisher {
     }
     groups -= dropped;
     return {
-      chosen,
+      localMembers: chosen,
       groups,
       dropped: dropped + unreachable,
       winners: byNode.size + byLane.length === 0 ? undefined : { byNode, byLane },
@@ -436,7 +442,7 @@ export class Publisher {
     const candidates: Candidate[] = localGroup === undefined ? [] : [this.#localCandidate(localGroup)];
     for (const member of remoteGroup?.nodes ?? []) {
       if (!isEligible(member, choice)) continue;
-      candidates.push(memberToCandidate(member));
+      candidates.push(nodeToCandidate(member));
     }
     if (shouldSkipLocal(localGroup, candidates)) candidates.shift();
     return candidates[chooseCandidate(strategy, candidates, choice.key, this.#deps.random)]?.name;
@@ -490,7 +496,7 @@ export interface PublishObserver {
   /** A countdown latch that opens when the local handlers are done. Set only if the publisher waits for them. */
   readonly done: Barrier | undefined;
   /** Receives the outcome of each copy for another node. */
-  readonly confirming: ConfirmListener;
+  readonly confirmListener: ConfirmListener;
   /** Selects the groups and subscriptions to skip, because the caller delivers to them itself. */
   readonly choose: ChooseBypassed | undefined;
 }
@@ -501,11 +507,11 @@ export interface ObservedPublish {
   readonly accepted: readonly EventCopy[];
   readonly refused: readonly EventCopy[];
   /** Chooses new members for groups whose copy certainly never arrived, and sends the event to them. */
-  readonly regroup: (groups: readonly string[], lost: ReadonlySet<string>) => Regrouped;
+  readonly chooseOtherMembers: (groups: readonly string[], excludedNodes: ReadonlySet<string>) => RetryResult;
 }
 
 /** The result of choosing new group members. */
-export interface Regrouped {
+export interface RetryResult {
   readonly sent: SendResult;
   /** True when a member on this node was chosen; `done` opens when its handler is done. */
   readonly isLocal: boolean;
@@ -535,7 +541,7 @@ interface PlainTargets {
 
 /** The members that were chosen for an event's groups. `winners` has those on other nodes. */
 interface Election {
-  readonly chosen: readonly Subscriber[];
+  readonly localMembers: readonly Subscriber[];
   readonly groups: number;
   /** Number of groups that have no reachable member, or that exceed the number that one event can name. */
   readonly dropped: number;
@@ -572,25 +578,25 @@ const noGroups: readonly RouteGroup[] = [];
 
 const noMembers: readonly Subscriber[] = [];
 
-const noElection: Election = { chosen: noMembers, groups: 0, dropped: 0, winners: undefined };
+const noElection: Election = { localMembers: noMembers, groups: 0, dropped: 0, winners: undefined };
 
 const noSend: SendResult = { nodes: 0, dropped: 0, accepted: [], refused: [] };
 
-const nothingWatched: ObservedPublish = {
+const nothingPublished: ObservedPublish = {
   receipt: emptyReceipt,
   accepted: [],
   refused: [],
-  regroup: () => nothingRegrouped,
+  chooseOtherMembers: () => nothingRetried,
 };
 
-const nothingRegrouped: Regrouped = { sent: noSend, isLocal: false, done: undefined };
+const nothingRetried: RetryResult = { sent: noSend, isLocal: false, done: undefined };
 
 function without(names: Iterable<string>, except: readonly string[] | undefined): Iterable<string> {
   return except === undefined ? names : [...names].filter((name) => !except.includes(name));
 }
 
 /** Checks whether the event has any group for which a member must be chosen. */
-export function isElecting(
+export function hasGroupsToChoose(
   localGroups: readonly RecipientGroup[],
   route: Route | undefined,
   { exceptGroups }: PublishOptions,
@@ -603,7 +609,7 @@ export function isElecting(
 }
 
 /** Checks whether the event has no headers, key or TTL to transmit. */
-function isBare(options: PublishOptions): boolean {
+function hasNoOptionsToSend(options: PublishOptions): boolean {
   return options === noOptions || (options.headers ?? options.key ?? options.ttlMs) === undefined;
 }
 

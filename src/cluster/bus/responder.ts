@@ -3,7 +3,7 @@ import { logHandlerBug } from '../../base/handler-bugs.js';
 import { type Logger, silentLogger } from '../../base/logger.js';
 import type { Clock } from '../../base/clock.js';
 import { ClusterError, withoutCode } from '../../base/errors.js';
-import { toLiveBytes } from '../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../base/heap-bytes.js';
 import type { AsyncContext } from '../../io/nodejs/async-context.js';
 import type { LateHandlers, LateWork } from '../access/late-handlers.js';
 import type { NodeContexts } from '../rpc/node-contexts.js';
@@ -53,13 +53,13 @@ export class Responder {
   readonly #abandonedHandlers: LateHandlers | undefined;
   readonly #logger: Logger;
   /** The running requests whose handler has returned an async iterable. */
-  readonly #streams = new Set<HandlerRun>();
+  readonly #streamingRuns = new Set<HandlerRun>();
   /** Gives handlers a request context, with metadata, deadline and signal. Absent if the node uses none. */
   readonly #contexts: NodeContexts | undefined;
   #idleWaiters: (() => void)[] = [];
 
   readonly #onStream = (run: HandlerRun): void => {
-    this.#streams.add(run);
+    this.#streamingRuns.add(run);
     if (this.options.isBuiltIn !== true) this.#host.onProgress?.();
   };
 
@@ -85,7 +85,7 @@ export class Responder {
 
   /** The running requests that respond with an async iterable, which may never end. */
   get streams(): ReadonlySet<OpenStream> {
-    return this.#streams;
+    return this.#streamingRuns;
   }
 
   /** Marks that the node is stopping, so that the group's requests go to members on other nodes, if there are any. */
@@ -123,17 +123,19 @@ export class Responder {
     // A bus request does not identify its sender, so all requesters share this responder's memory budget. One of them
     // could use it up with large requests that it abandons. Small requests are admitted anyway, so that the others are
     // not locked out.
-    const isSmall = this.inFlight < smallCountMax && toLiveBytes(event.value, smallBytes, true) <= smallBytes;
-    return isSmall ? undefined : this.#abandonedHandlers.findRefusal(this.#toWork(event));
+    const isSmall =
+      this.inFlight < smallRequestsMax &&
+      estimateMutableBytes(event.value, smallRequestBytesMax, true) <= smallRequestBytesMax;
+    return isSmall ? undefined : this.#abandonedHandlers.findRefusal(this.#describeMemoryUse(event));
   }
 
-  #toWork({ value }: SharedEvent): LateWork {
+  #describeMemoryUse({ value }: SharedEvent): LateWork {
     return { owner: `responder ${this.id}`, input: value, isBuiltIn: false };
   }
 
   async #awaitHandler(event: SharedEvent, run: HandlerRun, timeoutMs: number): Promise<void> {
     let releaseMemory: (() => void) | undefined;
-    run.onAbandoned = () => void (releaseMemory = this.#abandonedHandlers?.add(run, this.#toWork(event)));
+    run.onAbandoned = () => void (releaseMemory = this.#abandonedHandlers?.add(run, this.#describeMemoryUse(event)));
     let isDecoded = false;
     try {
       const decode = this.options.decode;
@@ -151,13 +153,13 @@ export class Responder {
     } catch (error) {
       this.failed += 1;
       if (isDecoded) logHandlerBug(this.#logger, { topic: event.topic, responder: this.id }, error);
-      run.end(toRemote(error));
+      run.end(toRequesterError(error));
     } finally {
       run.onAbandoned = undefined;
       run.isHandled = true;
       // Release the memory charge of an abandoned handler only after its iterable has closed.
       if (releaseMemory !== undefined) void Promise.resolve(run.closing).then(releaseMemory);
-      if (this.#streams.size > 0) this.#streams.delete(run);
+      if (this.#streamingRuns.size > 0) this.#streamingRuns.delete(run);
       this.inFlight -= 1;
       if (this.inFlight === 0) this.#notifyIdle();
       if (this.options.isBuiltIn !== true) this.#host.onProgress?.();
@@ -196,7 +198,7 @@ export class Responder {
 /**
  * Up to this many small requests are admitted even while abandoned handlers have used up the responder's memory budget.
  */
-const [smallCountMax, smallBytes] = [256, 4096];
+const [smallRequestsMax, smallRequestBytesMax] = [256, 4096];
 
 export interface ResponderSetup {
   readonly host: Pick<SubscriberHost, 'clock' | 'tracing' | 'onProgress'>;
@@ -359,7 +361,7 @@ class HandlerRun implements ResponseSource, SourceSink, OpenStream {
  * Converts an error of the handler for the requester. A `ClusterError` keeps its code, and any other error becomes
  * `remote`. Both get `ran: true`, which tells the requester that the handler was executed.
  */
-function toRemote(error: unknown): ClusterError {
+function toRequesterError(error: unknown): ClusterError {
   if (!(error instanceof ClusterError)) {
     const message = withoutCode(ClusterError.from(error, 'remote').message);
     return new ClusterError('remote', `the responder failed: ${message}`, { cause: error, ran: true });

@@ -23,7 +23,7 @@ export interface BusRequest {
    * Marks a probe, which runs no handler and only checks whether a responder serves the topic. Ending without an error
    * means yes.
    */
-  readonly isQuestion?: boolean;
+  readonly isProbe?: boolean;
 }
 
 /**

@@ -177,12 +177,12 @@ export class Subscriber implements SubscriptionStats {
    * Accepts an event, or returns false if it is dropped or the subscription has stopped. A publisher can mark an event
    * to skip this subscription, because it delivers the event by other means. That counts as accepted.
    *
-   * A `Barrier` is a countdown latch: `hold` adds a count, and `settle`, `refuse` or `drop` releases one. The handler
-   * starts only after `before` has opened, which is when the subscriptions with an earlier priority have handled the
+   * A `Barrier` is a countdown latch: `hold` adds a count, and `settle`, `failAsInvalid` or `failAsDropped` releases one. The handler
+   * starts only after `previousPriority` has opened, which is when the subscriptions with an earlier priority have handled the
    * event. The publisher or the next priority waits on `done`: an accepted event adds one count to it and releases that
    * exactly once, whatever happens to the event.
    */
-  offer(event: SharedEvent, before?: Barrier, done?: Barrier): boolean {
+  offer(event: SharedEvent, previousPriority?: Barrier, done?: Barrier): boolean {
     if (this.#stopped) return false;
     if (event.isBypassing(this.options.id)) return true;
     this.received += 1;
@@ -194,7 +194,7 @@ export class Subscriber implements SubscriptionStats {
     }
     const state = this.#state;
     const mayStart = state === undefined || (state.running < this.options.concurrencyMax && this.queued === 0);
-    if (mayStart && (before === undefined || before.isOpen)) {
+    if (mayStart && (previousPriority === undefined || previousPriority.isOpen)) {
       this.#run(handlerEvent, done);
       return true;
     }
@@ -205,10 +205,10 @@ export class Subscriber implements SubscriptionStats {
         expiresAt: event.expiresAt,
         revision: this.revision,
         arrivedAt: state?.meter?.stamp(),
-        before,
+        before: previousPriority,
         done,
       },
-      event.isPromised,
+      event.hasReservedSpace,
     );
   }
 
@@ -271,18 +271,18 @@ export class Subscriber implements SubscriptionStats {
     const { state } = this;
     state.running += 1;
     // A handler may return the same promise for many events. For example, a stream stores a batch of events with one
-    // write, and returns the promise of that write for each. The first event waits in `#await`, and all further ones
-    // share one callback. This needs a native promise. `#await` wraps any other in `Promise.resolve`, which delays its
+    // write, and returns the promise of that write for each. The first event waits in `#awaitResult`, and all further ones
+    // share one callback. This needs a native promise. `#awaitResult` wraps any other in `Promise.resolve`, which delays its
     // callback, so the first event would finish after the others.
     if (result === state.lastResult && isNativePromise(result)) {
       const sharedResult = (state.sharedResult ??= this.#awaitShared(result));
       sharedResult.topics.push(event.topic);
       sharedResult.barriers.push(done);
-    } else this.#await(result, event.topic, done);
+    } else this.#awaitResult(result, event.topic, done);
   }
 
   /** Waits for a handler's promise. An async function would allocate one more promise per event. */
-  #await(result: unknown, topic: string, barrier: Barrier | undefined): void {
+  #awaitResult(result: unknown, topic: string, barrier: Barrier | undefined): void {
     const { state } = this;
     state.lastResult = result;
     state.sharedResult = undefined;
@@ -303,7 +303,7 @@ export class Subscriber implements SubscriptionStats {
     const onHandled = barrier === undefined ? state.settleCallbacks?.onHandled : undefined;
     const callbacks: SettleCallbacks = {
       topic,
-      onHandled: onHandled ?? this.#toOnHandled(barrier),
+      onHandled: onHandled ?? this.#createOnHandled(barrier),
       onFailed: (error) => {
         this.#clearLastResult();
         this.#onHandlerEnded();
@@ -314,7 +314,7 @@ export class Subscriber implements SubscriptionStats {
     return callbacks;
   }
 
-  #toOnHandled(barrier: Barrier | undefined): () => void {
+  #createOnHandled(barrier: Barrier | undefined): () => void {
     return () => {
       this.#clearLastResult();
       this.#succeed(barrier);
@@ -383,8 +383,8 @@ export class Subscriber implements SubscriptionStats {
   #fail(topic: string, error: unknown, done: Barrier | undefined): void {
     this.state.failed += 1;
     if (this.options.reportsFailures !== true) this.#reportError('handler', error, topic);
-    // `refuse` reports a failure that a retry of the same event cannot fix.
-    if (isBadMessage(error)) done?.refuse();
+    // `failAsInvalid` reports a failure that a retry of the same event cannot fix.
+    if (isBadMessage(error)) done?.failAsInvalid();
     else done?.settle(false);
   }
 
@@ -460,7 +460,7 @@ export class Subscriber implements SubscriptionStats {
 
   #drop(queued: QueuedEvent): void {
     this.#countDropped();
-    queued.done?.drop();
+    queued.done?.failAsDropped();
   }
 
   #dropForCapacity(queued: QueuedEvent): void {

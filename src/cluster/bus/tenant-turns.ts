@@ -35,7 +35,7 @@ export const remoteDeliveriesMax = 2000;
 export const acknowledgedDeliveryWeight = 10;
 
 /** The work of a timer counts as this many deliveries. */
-const timedWeight = 5;
+const timerDeliveryWeight = 5;
 
 /**
  * Maximum time for which an unresponsive node, or a rule that has used up its quota, blocks a tenant's senders. They
@@ -62,10 +62,10 @@ interface TimeSlice {
  * A count that blocks a tenant's senders when it is too high: of unacknowledged deliveries, or of active calls of
  * `holdSenders`.
  */
-interface Outstanding {
+interface SenderBlocker {
   count: number;
   /** Cancels the `waitMsMax` timer. Defined while the senders are blocked; only the end of a turn clears it. */
-  cancelWait: CancelTimer | undefined;
+  cancelBlockTimer: CancelTimer | undefined;
   /** True once the senders have been blocked for `waitMsMax`. */
   isOverdue: boolean;
 }
@@ -91,12 +91,12 @@ export class TenantTurns {
    * Unacknowledged deliveries, by tenant. When the senders have been blocked for `waitMsMax`, the tenant's entry is
    * removed and counting starts again at 0. Acknowledgements that arrive later only change the removed entry.
    */
-  readonly #unacknowledged = new Map<string, Outstanding>();
+  readonly #unacknowledged = new Map<string, SenderBlocker>();
   /**
    * Active calls of `holdSenders`, by tenant. An entry stays after `waitMsMax`: the senders get one turn, and are then
    * blocked again.
    */
-  readonly #holds = new Map<string, Outstanding>();
+  readonly #holds = new Map<string, SenderBlocker>();
   readonly #slices = new Map<string, TimeSlice>();
   /**
    * Paused senders, by tenant, oldest first. Senders wait only while `mustWait` is true, so a new one cannot overtake
@@ -110,7 +110,7 @@ export class TenantTurns {
   /** Alternates each turn, so that neither queued work nor senders starve the other. */
   #isWorkFirst = false;
   /** True if the last `#renewSlices` postponed the new slices after a long turn. That never happens twice in a row. */
-  #hasSkipped = false;
+  #hasPostponedRenewal = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -133,10 +133,10 @@ export class TenantTurns {
    * Counts deliveries that another node, or a stream, rule or bridge, must acknowledge. The returned function MUST be
    * called once, when it has done so or never will.
    */
-  countRemote(tenant: string, deliveries: number): () => void {
-    const remote = this.#addOutstanding(this.#unacknowledged, tenant, deliveries);
-    if (remote.count >= remoteDeliveriesMax) this.#blockSenders(tenant, remote);
-    return () => this.#removeOutstanding(remote, tenant, deliveries);
+  countUnacknowledged(tenant: string, deliveries: number): () => void {
+    const unacknowledged = this.#addOutstanding(this.#unacknowledged, tenant, deliveries);
+    if (unacknowledged.count >= remoteDeliveriesMax) this.#blockSenders(tenant, unacknowledged);
+    return () => this.#removeOutstanding(unacknowledged, tenant, deliveries);
   }
 
   /**
@@ -160,7 +160,7 @@ export class TenantTurns {
   mustWait(tenant: string): boolean {
     return (
       this.isFull(tenant) ||
-      (this.#unacknowledged.get(tenant)?.cancelWait ?? this.#holds.get(tenant)?.cancelWait) !== undefined
+      (this.#unacknowledged.get(tenant)?.cancelBlockTimer ?? this.#holds.get(tenant)?.cancelBlockTimer) !== undefined
     );
   }
 
@@ -179,7 +179,7 @@ export class TenantTurns {
   findHeldBack(forMs: number): readonly { readonly tenant: string; readonly cause: WaitCause }[] {
     return [...this.#pausedSenders].flatMap(([tenant, senders]) => {
       if (senders.size === 0 || this.#clock.now() - (this.#pausedSinceMs.get(senders) ?? Infinity) < forMs) return [];
-      const isUnacknowledged = this.#unacknowledged.get(tenant)?.cancelWait !== undefined;
+      const isUnacknowledged = this.#unacknowledged.get(tenant)?.cancelBlockTimer !== undefined;
       return [{ tenant, cause: this.#holds.has(tenant) ? 'steps' : isUnacknowledged ? 'answers' : 'slices' } as const];
     });
   }
@@ -217,17 +217,17 @@ export class TenantTurns {
    * tenant, so that they neither wait behind its other queued work nor starve that.
    */
   toTimedWork(tenant: string, work: () => void): () => void {
-    const name = `timers of ${tenant}`;
+    const timerBudgetKey = `timers of ${tenant}`;
     let isWaiting = false;
     const begin = (): void => {
       isWaiting = false;
-      this.count(name, timedWeight);
+      this.count(timerBudgetKey, timerDeliveryWeight);
       work();
     };
     return () => {
       if (isWaiting) return;
       isWaiting = true;
-      this.run(name, begin);
+      this.run(timerBudgetKey, begin);
     };
   }
 
@@ -241,20 +241,20 @@ export class TenantTurns {
     });
   }
 
-  #addOutstanding(byTenant: Map<string, Outstanding>, tenant: string, deliveries: number): Outstanding {
-    const outstanding = byTenant.get(tenant) ?? { count: 0, cancelWait: undefined, isOverdue: false };
+  #addOutstanding(byTenant: Map<string, SenderBlocker>, tenant: string, deliveries: number): SenderBlocker {
+    const outstanding = byTenant.get(tenant) ?? { count: 0, cancelBlockTimer: undefined, isOverdue: false };
     byTenant.set(tenant, outstanding);
     outstanding.count += deliveries;
     return outstanding;
   }
 
-  #removeOutstanding(outstanding: Outstanding, tenant: string, deliveries: number): void {
+  #removeOutstanding(outstanding: SenderBlocker, tenant: string, deliveries: number): void {
     outstanding.count -= deliveries;
-    if (outstanding.count === 0 || outstanding.cancelWait !== undefined) this.count(tenant, 0);
+    if (outstanding.count === 0 || outstanding.cancelBlockTimer !== undefined) this.count(tenant, 0);
   }
 
-  #blockSenders(tenant: string, outstanding: Outstanding): void {
-    outstanding.cancelWait ??= setSharedTimer(this.#clock, after(this.#clock.now(), waitMsMax), () => {
+  #blockSenders(tenant: string, outstanding: SenderBlocker): void {
+    outstanding.cancelBlockTimer ??= setSharedTimer(this.#clock, after(this.#clock.now(), waitMsMax), () => {
       outstanding.isOverdue = true;
       this.count(tenant, 0);
     });
@@ -265,11 +265,13 @@ export class TenantTurns {
     // counts as short.
     const [{ sinceMs } = { sinceMs: Infinity }] = this.#slices.values();
     // If this turn is already long, postpone the new time slices to the next one.
-    this.#hasSkipped = !this.#hasSkipped && this.#clock.now() - sinceMs >= 1.5 * tenantSliceMs;
-    if (this.#hasSkipped) return endTurnWith(this.#clock, this.#renewSlices);
+    this.#hasPostponedRenewal = !this.#hasPostponedRenewal && this.#clock.now() - sinceMs >= 1.5 * tenantSliceMs;
+    if (this.#hasPostponedRenewal) return endTurnWith(this.#clock, this.#renewSlices);
     this.#slices.clear();
-    for (const [tenant, remote] of this.#unacknowledged) {
-      if (endWait(remote, remoteDeliveriesMax) || remote.count === 0) this.#unacknowledged.delete(tenant);
+    for (const [tenant, unacknowledged] of this.#unacknowledged) {
+      if (endWait(unacknowledged, remoteDeliveriesMax) || unacknowledged.count === 0) {
+        this.#unacknowledged.delete(tenant);
+      }
     }
     for (const [tenant, holds] of this.#holds) {
       const isOverdue = endWait(holds, 1);
@@ -306,11 +308,11 @@ export class TenantTurns {
 }
 
 /** Unblocks the senders if the count is below `max`, or the wait is overdue. Returns true if it was overdue. */
-function endWait(outstanding: Outstanding, max: number): boolean {
+function endWait(outstanding: SenderBlocker, max: number): boolean {
   const { isOverdue } = outstanding;
   if (outstanding.count >= max && !isOverdue) return false;
-  outstanding.cancelWait?.();
-  outstanding.cancelWait = undefined;
+  outstanding.cancelBlockTimer?.();
+  outstanding.cancelBlockTimer = undefined;
   outstanding.isOverdue = false;
   return isOverdue;
 }

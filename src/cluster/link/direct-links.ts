@@ -40,16 +40,16 @@ export class DirectLinks {
     const { hub } = this.#deps;
     const name =
       hub.links().find(({ peer }) => peer.address === address)?.peer.name ?? this.#namesByAddress.get(address);
-    const via = name === undefined ? undefined : this.#findRelay(name);
-    const deps = name === undefined || via === undefined ? this.#deps : dialThrough(this.#deps, via, name);
+    const relayLink = name === undefined ? undefined : this.#findRelay(name);
+    const deps = name === undefined || relayLink === undefined ? this.#deps : dialThrough(this.#deps, relayLink, name);
     return new Promise((resolve, reject) => {
       // The purpose `exchange` tells the other node that this connection does not replace the regular link. The empty
       // name accepts any node.
-      const dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: '' }, (outcome) => {
+      const dial = new Dial(deps, { purpose: 'exchange', insists: false, expectedName: '' }, (outcome) => {
         this.#dials.delete(stop);
         if (outcome.kind === 'welcome') {
           this.#namesByAddress.set(address, outcome.peer.name);
-          if (via !== undefined) this.#relayed.add(outcome.link);
+          if (relayLink !== undefined) this.#relayed.add(outcome.link);
           // `false` keeps the connection private: it does not become the peer's regular link.
           hub.bringUp(outcome.link, outcome.peer, false);
           resolve(outcome.link);

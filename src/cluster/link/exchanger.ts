@@ -54,7 +54,7 @@ export class Exchanger {
     }
     // The purpose `exchange` tells the other node that this connection does not replace the regular link. An empty name
     // accepts any node.
-    const intent = { purpose: 'exchange', insists: false, wanted: request.name ?? '' } as const;
+    const intent = { purpose: 'exchange', insists: false, expectedName: request.name ?? '' } as const;
     const dial = new Dial(this.#dialDeps, intent, (outcome) => {
       if (outcome.kind !== 'welcome') {
         stop();

@@ -68,7 +68,10 @@ export class ForeignSetup {
         (result) => findLogin(result, link),
         () => undefined,
       );
-    return this.#guessLimit.guard(login, check, { isRight: (found) => found !== undefined, held: () => undefined });
+    return this.#guessLimit.guard(login, check, {
+      isSecretCorrect: (found) => found !== undefined,
+      held: () => undefined,
+    });
   }
 
   /** Runs the cleanup functions of a connection that has ended. */

@@ -60,7 +60,7 @@ export class GuestLinks implements Links {
     this.#hub = new LinkHub(deps, options, {
       onSetup: () => ({ code: connectionErrorCodes.rejectedSetup, text: 'a guest takes no connections' }),
       onHello: (_link, stream) => refuse(stream, 'a guest takes no hello'),
-      onMoved: () => this.#drain.check(),
+      onProgress: () => this.#drain.check(),
       onTick: () => undefined,
       onEnded: () => this.#drain.check(),
     });
@@ -90,7 +90,7 @@ export class GuestLinks implements Links {
       };
       this.#dials.add(stop);
       // `insists` makes the node prefer this connection to an existing one. The empty name accepts any node.
-      const dial = new Dial(this.#dialDeps, { purpose, insists: true, wanted: '' }, (outcome) => {
+      const dial = new Dial(this.#dialDeps, { purpose, insists: true, expectedName: '' }, (outcome) => {
         this.#dials.delete(stop);
         if (outcome.kind === 'welcome') {
           const old = this.#hub.findLink(outcome.peer.name);

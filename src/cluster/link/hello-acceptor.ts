@@ -34,7 +34,7 @@ export interface HelloAcceptorDeps extends HelloDeps {
   /** Throttles addresses and accounts that have sent too many wrong keys. */
   readonly guesses: GuessLimit;
   /** Logs link errors that an operator must fix. */
-  readonly faults: LinkErrorLog;
+  readonly errorLog: LinkErrorLog;
   /** The address that the connection comes from. */
   readonly remote: string;
 }
@@ -75,12 +75,12 @@ export class HelloAcceptor {
   }
 
   #onHello(stream: Stream, bytes: Uint8Array, message: HelloMessage): void {
-    const { self, secrets, options, faults, remote } = this.#deps;
+    const { self, secrets, options, errorLog, remote } = this.#deps;
     // `dialerFirst` is false for an older release, which expects this side's proof with the challenge, before it has
     // proved its own key.
     const { dialerFirst } = message;
     if (!dialerFirst && options.refusesOldHello) {
-      faults.report('old-handshake', remoteToHost(remote), { name: message.name });
+      errorLog.report('old-handshake', remoteToHost(remote), { name: message.name });
       refuseHello(stream, 'incompatible');
       return;
     }
@@ -93,7 +93,7 @@ export class HelloAcceptor {
       return;
     }
     // An empty name means that the dialer accepts any node.
-    if (message.wanted !== '' && message.wanted !== self.name) {
+    if (message.expectedName !== '' && message.expectedName !== self.name) {
       refuseHello(stream, 'wrong-name');
       return;
     }
@@ -109,20 +109,20 @@ export class HelloAcceptor {
   }
 
   #onProof(stream: Stream, bytes: Uint8Array, isLinkRequested: boolean): void {
-    const { secrets, options, guesses } = this.#deps;
+    const { secrets, options, guesses: guessLimit } = this.#deps;
     const message = must(this.#message, 'a hello before its proof');
     const login = this.#toLogin(message);
     // Each connection gets only one attempt.
     this.#state = 'over';
     // The refusal `held-back` tells the dialer that it is locked out after too many wrong keys.
-    if (!guesses.allows(login)) {
+    if (!guessLimit.allows(login)) {
       refuseHello(stream, 'held-back');
       return;
     }
     const proof = splitProof(bytes)?.proof ?? emptyBytes;
     const keys = this.#findKeys();
     const key = keys && findProvedKey(secrets, keys, 'dialer', { ...this.#transcript, proof });
-    guesses.recordResult(login, key !== undefined);
+    guessLimit.recordResult(login, key !== undefined);
     if (key === undefined) {
       refuseHello(stream, message.dialerFirst ? 'wrong-key' : 'unauthorized');
       return;

@@ -51,7 +51,7 @@ export interface HelloIntent {
    */
   readonly insists: boolean;
   /** The name that the other node must have; empty accepts any. */
-  readonly wanted: string;
+  readonly expectedName: string;
 }
 
 /** Why a handshake failed: the acceptor's reason for refusing it, or one that this side detected. */
@@ -120,8 +120,8 @@ export class HelloDialer {
     this.#self = deps.self;
     this.#epochs = deps.epochs;
     this.#done = done;
-    this.#expectedName = intent.wanted;
-    this.#hello = encodeHello('hello', { ...introduce(deps, intent.wanted), ...intent });
+    this.#expectedName = intent.expectedName;
+    this.#hello = encodeHello('hello', { ...introduce(deps, intent.expectedName), ...intent });
   }
 
   start(): void {
@@ -197,7 +197,7 @@ export class HelloDialer {
       this.fail(failure.kind === 'link' ? this.#classifyEnd(failure.reason) : findRefusal(failure.data));
     };
     const sink = new ResponseSink(next, () => this.fail('malformed'), onFail);
-    if (typeof this.#link.openEarly(helloByte, request, sink) === 'string') this.fail('closed');
+    if (typeof this.#link.openHandshakeStream(helloByte, request, sink) === 'string') this.fail('closed');
   }
 
   /**
@@ -248,7 +248,7 @@ export function introduce(deps: HelloDeps, receiver: string): HelloMessage {
     capabilities: deps.options.capabilities,
     nonce: deps.secrets.randomBytes(nonceBytes),
     insists: false,
-    wanted: '',
+    expectedName: '',
     lastEpoch: deps.epochs?.findLast(receiver) ?? 0,
     dialerFirst: true,
   };

@@ -40,7 +40,7 @@ export interface HelloMessage {
    */
   readonly insists: boolean;
   /** The name that the dialer expects; empty for any. */
-  readonly wanted: string;
+  readonly expectedName: string;
   /** The last epoch of the receiver that the sender knows; 0 if it knows none, or has a link to the receiver. */
   readonly lastEpoch: number;
   /**
@@ -67,7 +67,7 @@ export function encodeHello(kind: 'hello' | 'challenge', message: HelloMessage):
   for (const capability of message.capabilities) writeField(writer, 7, textToBytes(capability));
   writeField(writer, 8, message.nonce);
   if (message.insists) writeField(writer, 9, emptyBytes);
-  if (message.wanted !== '') writeField(writer, 10, textToBytes(message.wanted));
+  if (message.expectedName !== '') writeField(writer, 10, textToBytes(message.expectedName));
   if (message.lastEpoch > 0) writeField(writer, 12, encodeU64(message.lastEpoch));
   if (message.dialerFirst) writeField(writer, 13, emptyBytes);
   return writer.take();
@@ -197,7 +197,7 @@ function toMessage(fields: ReadonlyMap<number, Uint8Array>, capabilities: readon
     capabilities,
     nonce: get(8).slice(),
     insists: fields.has(9),
-    wanted: readName(10),
+    expectedName: readName(10),
     lastEpoch: fields.has(12) ? new ByteReader(get(12)).u64() : 0,
     dialerFirst: fields.has(13),
   };

@@ -24,7 +24,7 @@ export interface LinkAcceptorDeps extends UnauthenticatedLimitDeps {
   readonly hub: LinkHub;
   readonly hello: HelloDeps;
   /** Logs link errors that an operator must fix. */
-  readonly faults: LinkErrorLog;
+  readonly errorLog: LinkErrorLog;
   /** Rate-limits wrong keys and passwords. */
   readonly guesses: GuessLimit;
 }
@@ -76,7 +76,7 @@ export class LinkAcceptor {
   }
 
   accept(connection: Connection): void {
-    const { hub, hello, guesses, faults } = this.#deps;
+    const { hub, hello, guesses, errorLog } = this.#deps;
     const { remote } = connection;
     const drop = (why: UnauthenticatedDropReason): void => {
       hub.metrics.count(why === 'late' ? 'hello-timeout' : 'refused-full');
@@ -92,8 +92,8 @@ export class LinkAcceptor {
     }
     hub.metrics.count('accepted');
     const link = hub.create(connection, false);
-    link.stranger = unauthenticated;
-    const helloDeps = { ...hello, guesses, faults, remote };
+    link.unauthenticatedEntry = unauthenticated;
+    const helloDeps = { ...hello, guesses, errorLog, remote };
     this.#pendingHellos.set(
       link,
       new HelloAcceptor(helloDeps, (authenticated) => this.#onAuthenticated(link, authenticated)),
@@ -120,8 +120,8 @@ export class LinkAcceptor {
   }
 
   #endHello(link: RsocketLink): void {
-    link.stranger?.leave();
-    link.stranger = undefined;
+    link.unauthenticatedEntry?.leave();
+    link.unauthenticatedEntry = undefined;
     this.#pendingHellos.delete(link);
   }
 
@@ -133,7 +133,7 @@ export class LinkAcceptor {
 
   #onAuthenticated(link: RsocketLink, hello: AuthenticatedHello): void {
     const { message, peer } = hello;
-    const { faults } = this.#deps;
+    const { errorLog } = this.#deps;
     // With TLS, a peer's certificate must contain its name. A guest without an account is exempt, because its name is
     // random. For it, the issuer check that TLS has already made is enough.
     const isAnonymous = message.role === 'guest' && peer.account === undefined && peer.name.startsWith(guestNamePrefix);
@@ -141,7 +141,7 @@ export class LinkAcceptor {
     // `account/node`, and all its nodes may share the certificate of their account.
     const names = [peer.name, peer.account ?? peer.name];
     if (!isAnonymous && !names.some((name) => isCertifiedAs(link, name, this.#options))) {
-      faults.report('wrong-certificate', peer.name, { certificate: link.connection.certificate?.names });
+      errorLog.report('wrong-certificate', peer.name, { certificate: link.connection.certificate?.names });
       hello.refuse('unauthorized');
     } else if (message.name === this.#deps.hello.self.name) {
       hello.refuse('name-taken');
@@ -242,10 +242,10 @@ export class LinkAcceptor {
   }
 
   #isAtGuestLimit(): boolean {
-    const { hub, hello, faults } = this.#deps;
+    const { hub, hello, errorLog } = this.#deps;
     const guests = hub.links().filter(({ peer }) => peer.role !== 'peer').length;
     if (guests < this.#options.acceptedMax) return false;
-    faults.report('guests-full', hello.self.name, { guests });
+    errorLog.report('guests-full', hello.self.name, { guests });
     return true;
   }
 

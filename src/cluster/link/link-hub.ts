@@ -18,7 +18,7 @@ import {
   streamErrorCodes,
 } from './api.js';
 import type { Metrics } from '../../io/metrics/api.js';
-import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
+import type { SendBufferLimit } from '../../io/transport/unread-bytes.js';
 import { SlabPool } from './machine/send-buffer.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
 import { ClientScheduler } from './client-scheduler.js';
@@ -185,8 +185,8 @@ export class LinkHub implements LinkOwner {
     this.#deps.logger.error('a callback of a stream threw', { node: link.peer.name, error: text });
   }
 
-  onMoved(): void {
-    this.#events.onMoved();
+  onProgress(): void {
+    this.#events.onProgress();
   }
 
   onTick(link: RsocketLink): void {
@@ -220,7 +220,7 @@ export interface LinkHubDeps {
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Accounts for the output that clients have not read yet, so that slow readers cannot fill the memory. */
-  readonly unread?: UnreadBytes | undefined;
+  readonly unread?: SendBufferLimit | undefined;
   /** Creates the engine of each connection. @defaultValue the built-in engine */
   readonly createEngine?: EngineFactory;
 }
@@ -234,7 +234,7 @@ export interface HubEvents {
   /** Handles a handshake request on a connection that is not up yet. */
   onHello(link: RsocketLink, stream: IncomingStream): StreamSink;
   /** A connection made progress with streams or bytes, so it may have become idle. */
-  onMoved(): void;
+  onProgress(): void;
   /** Called once per keep-alive period of a connection. */
   onTick(link: RsocketLink): void;
   onEnded(link: RsocketLink, reason: LinkEndReason): void;

@@ -18,7 +18,7 @@ import type {
 } from './api.js';
 import type { LinkEvidence, Member, MemberEvent, Membership } from '../membership/api.js';
 import type { Metrics } from '../../io/metrics/api.js';
-import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
+import type { SendBufferLimit } from '../../io/transport/unread-bytes.js';
 import type { Secrets } from '../../base/secrets.js';
 import type { DialDeps, DialOutcome } from './dial.js';
 import { DirectLinks } from './direct-links.js';
@@ -48,7 +48,7 @@ export interface LinkManagerDeps {
   readonly guesses: GuessLimit;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  readonly unread?: UnreadBytes | undefined;
+  readonly unread?: SendBufferLimit | undefined;
   /** Creates an alternative to the built-in RSocket engine, such as `rsocketJsEngines`. */
   readonly createEngine?: EngineFactory;
 }
@@ -81,7 +81,7 @@ export class LinkManager implements Links {
   /** Detects silent links, and routes them through a relay. */
   readonly watch: LinkWatch;
   /** Logs link errors that an operator must fix. */
-  readonly faults: LinkErrorLog;
+  readonly errorLog: LinkErrorLog;
   readonly #deps: LinkManagerDeps;
   readonly #options: LinkOptions;
   readonly #hub: LinkHub;
@@ -100,7 +100,7 @@ export class LinkManager implements Links {
   readonly #exitListeners = new Listeners<LinkPeer>();
   #unlisten: Unlisten | undefined;
   /** Connections from before the last change of this node's epoch. Their handshake may have announced the old one. */
-  readonly #outdated = new WeakSet<RsocketLink>();
+  readonly #connectionsOfOldEpoch = new WeakSet<RsocketLink>();
   #epoch: number;
   /** True while there are more members than `linksMax`, so that the warning is logged once. */
   #isAboveLinksMax = false;
@@ -132,9 +132,9 @@ export class LinkManager implements Links {
     });
     this.direct = new DirectLinks(this.#dialDeps, (peer) => this.watch.findRelay(peer));
     this.#exchanger = new Exchanger(this.#dialDeps, options);
-    this.faults = new LinkErrorLog(deps.clock, deps.logger);
+    this.errorLog = new LinkErrorLog(deps.clock, deps.logger);
     this.#acceptor = new LinkAcceptor(
-      { ...deps, hub: this.#hub, hello: this.#hello, faults: this.faults },
+      { ...deps, hub: this.#hub, hello: this.#hello, errorLog: this.errorLog },
       {
         isLeaving: () => this.#isLeaving,
         isDialing: (peer) => this.#dialers.get(peer)?.isDialing ?? false,
@@ -239,7 +239,7 @@ export class LinkManager implements Links {
     return {
       onSetup: (link, setup) => this.#acceptor.onSetup(link, setup),
       onHello: (link, stream) => this.#acceptor.onHello(link, stream),
-      onMoved: () => this.#drain.check(),
+      onProgress: () => this.#drain.check(),
       onTick: (link) => {
         if (link.takeReceivedFlag()) this.#reportEvidence(link.peer, 'heard', link.quietMs);
       },
@@ -279,7 +279,7 @@ export class LinkManager implements Links {
   #onOwnEpoch(epoch: number): void {
     if (epoch === this.#epoch) return;
     this.#epoch = epoch;
-    for (const link of this.#hub.connections) this.#outdated.add(link);
+    for (const link of this.#hub.connections) this.#connectionsOfOldEpoch.add(link);
     for (const link of this.#hub.links()) if (link.peer.role === 'peer') link.close('replaced');
   }
 
@@ -342,7 +342,7 @@ export class LinkManager implements Links {
       if (outcome.fault === 'refused') this.#onPortClosed(target);
       const { tlsReason: reason } = outcome;
       if (reason === undefined) this.#onUnreachable(target, outcome.fault);
-      else this.faults.report('tls-failed', target.name, { address: target.address, reason });
+      else this.errorLog.report('tls-failed', target.name, { address: target.address, reason });
     } else if (outcome.why !== 'duplicate') {
       this.#onRefused(target, outcome.why);
     }
@@ -367,20 +367,20 @@ export class LinkManager implements Links {
   #onUnreachable({ name, address }: Omit<DialTarget, 'epoch'>, failure: DialFailure | HelloRefusal): void {
     const isAlive = this.#deps.membership.findMember(name)?.status === 'alive';
     const failingMs = this.#dialers.get(name)?.failingMs ?? 0;
-    if (isAlive && failingMs >= unreachableMs) this.faults.report('unreachable', name, { address, fault: failure });
+    if (isAlive && failingMs >= unreachableMs) this.errorLog.report('unreachable', name, { address, fault: failure });
   }
 
   #onRefused({ name, address }: DialTarget, why: HelloRefusal): void {
     const failure = refusalErrors[why];
     if (failure !== undefined) {
-      this.faults.report(failure, name, { address });
+      this.errorLog.report(failure, name, { address });
       return;
     }
     this.#deps.logger.info('hello refused', { node: name, address, why });
     // `stale` means that the peer remembers a higher epoch for this node's name. A node whose clock was set back is
     // refused only once and then raises its epoch, so lasting refusals mean a duplicate name.
     const failingMs = this.#dialers.get(name)?.failingMs ?? 0;
-    if (why === 'stale' && failingMs >= unreachableMs) this.faults.report('same-name', name, { address });
+    if (why === 'stale' && failingMs >= unreachableMs) this.errorLog.report('same-name', name, { address });
     if (why === 'no-node' || why === 'silent' || why === 'reset') this.#onUnreachable({ name, address }, why);
   }
 
@@ -407,7 +407,7 @@ export class LinkManager implements Links {
       link.close('left');
       return;
     }
-    if (peer.role === 'peer' && this.#outdated.has(link)) {
+    if (peer.role === 'peer' && this.#connectionsOfOldEpoch.has(link)) {
       link.close('replaced');
       return;
     }
@@ -442,7 +442,7 @@ export class LinkManager implements Links {
     if (reason === 'reset' || isLost) this.#reportEvidence(peer, 'reset');
     else if (reason === 'closed' || reason === 'left') this.#reportEvidence(peer, 'closed');
     if (this.#hub.findLink(peer.name) !== undefined) return;
-    if (this.#hasHungUp(link)) this.#closedByFin.set(peer.name, peer);
+    if (this.#wasClosedByBareFin(link)) this.#closedByFin.set(peer.name, peer);
     this.#reconcile();
   }
 
@@ -450,7 +450,7 @@ export class LinkManager implements Links {
    * True if the member's host closed the link with a bare FIN. A running node would send an ERROR frame or a reset. The
    * FIN of a relayed link comes from the relay, so it does not count.
    */
-  #hasHungUp({ peer, end, connection }: RsocketLink): boolean {
+  #wasClosedByBareFin({ peer, end, connection }: RsocketLink): boolean {
     if (connection.wasClosedByPeer !== true || end !== undefined || !this.#dialers.has(peer.name)) return false;
     return !this.watch.isRelayed(peer.name) && findAddress(connection.remote)?.host === findAddress(peer.address)?.host;
   }

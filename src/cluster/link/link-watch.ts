@@ -13,7 +13,7 @@ import { LinklessWatch } from './linkless-watch.js';
 import { ignoringSink } from './machine/ignoring-sink.js';
 import { dialThrough, Relay, relayCapability } from './relay.js';
 import type { RsocketLink } from './rsocket-link.js';
-import { isWinner } from './tie-break.js';
+import { winsTieBreak } from './tie-break.js';
 
 // Durations are counted in checks, one every `watchMs`, so a stall of this process counts as a single check.
 /** Checks without data after which a link gets a KEEPALIVE. */
@@ -84,14 +84,14 @@ interface MemberRoute {
 export class LinkWatch {
   readonly #deps: LinkWatchDeps;
   readonly #relay: Relay;
-  readonly #linkless: LinklessWatch;
+  readonly #allLinksDownWatch: LinklessWatch;
   readonly #routes = new Map<string, MemberRoute>();
   #listener: RelayedListener | undefined;
   #cancelChecks: CancelTimer | undefined;
 
   constructor(deps: LinkWatchDeps) {
     this.#deps = deps;
-    this.#linkless = new LinklessWatch({
+    this.#allLinksDownWatch = new LinklessWatch({
       ...deps,
       hasNewData: () => this.#anyHasNewData(),
       redial: () => this.#redialSilent(),
@@ -120,7 +120,7 @@ export class LinkWatch {
   }
 
   stop(): void {
-    this.#linkless.end();
+    this.#allLinksDownWatch.end();
     this.watch([]);
     this.#cancelChecks?.();
   }
@@ -162,7 +162,7 @@ export class LinkWatch {
     const route = this.#routes.get(name);
     const { hub } = this.#deps.dial;
     // Only the node with the smaller name does this, so that the two do not dial at the same time.
-    if (route === undefined || hub.findLink(name) !== undefined || !isWinner(hub.self.name, name)) return;
+    if (route === undefined || hub.findLink(name) !== undefined || !winsTieBreak(hub.self.name, name)) return;
     // There is no hurry for a member that has been unreachable for some time, or whose epoch is 0 because it has never
     // been reached.
     if (route.quietChecks >= silentChecks || (this.#findMember(name)?.epoch ?? 0) === 0) return;
@@ -180,7 +180,7 @@ export class LinkWatch {
 
   /** True if periodic checks are needed. With a single other member there is no relay to use. */
   get #needsChecks(): boolean {
-    if (this.#linkless.isInOutage) return true;
+    if (this.#allLinksDownWatch.isInOutage) return true;
     return this.#routes.size >= 2 || [...this.#routes.values()].some(({ via }) => via !== undefined);
   }
 
@@ -206,7 +206,11 @@ export class LinkWatch {
     const members = isUnresponsive
       ? [...this.#routes.keys()].flatMap((name) => this.#findMember(name) ?? [])
       : undefined;
-    this.#linkless.onCheck({ isHeard: quietChecks === 0, isSilent: quietChecks >= silentChecks, unanswering: members });
+    this.#allLinksDownWatch.onCheck({
+      hasReceivedData: quietChecks === 0,
+      isSilent: quietChecks >= silentChecks,
+      unresponsiveMembers: members,
+    });
   }
 
   /** True if any link has received data since the last check. */
@@ -251,7 +255,7 @@ export class LinkWatch {
     if (route.quietChecks >= reportChecks && route.link !== undefined) {
       this.#reportSilent(route.link.peer, route.quietChecks);
     }
-    const waitChecks = isWinner(this.#deps.dial.hub.self.name, name) ? 0 : yieldChecks;
+    const waitChecks = winsTieBreak(this.#deps.dial.hub.self.name, name) ? 0 : yieldChecks;
     const overdueChecks = route.quietChecks - silentChecks - waitChecks;
     if (overdueChecks >= 0) this.#tryRelay(name, route, overdueChecks);
     else if (
@@ -276,8 +280,8 @@ export class LinkWatch {
       .links()
       .filter(({ peer }) => peer.name !== name && peer.capabilities.has(relayCapability) && this.#isHealthy(peer.name));
     route.relayCounter += 1;
-    const via = relays[route.relayCounter % relays.length];
-    if (via !== undefined) this.#dial(name, route, via);
+    const relayLink = relays[route.relayCounter % relays.length];
+    if (relayLink !== undefined) this.#dial(name, route, relayLink);
   }
 
   /**
@@ -323,7 +327,7 @@ export class LinkWatch {
    */
   #testDirectRoute(name: string, route: MemberRoute): void {
     const { dial: deps } = this.#deps;
-    const dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: name }, (outcome) => {
+    const dial = new Dial(deps, { purpose: 'exchange', insists: false, expectedName: name }, (outcome) => {
       route.attempt = undefined;
       if (outcome.kind !== 'welcome') return;
       outcome.link.close('closed');
@@ -334,42 +338,43 @@ export class LinkWatch {
   }
 
   /**
-   * Dials a member to replace its link. With `via`, the link to another member, that member relays the connection.
+   * Dials a member to replace its link. With `relayLink`, the link to another member, that member relays the connection.
    * Otherwise it is direct.
    */
-  #dial(name: string, route: MemberRoute, via: Link | undefined): void {
+  #dial(name: string, route: MemberRoute, relayLink: Link | undefined): void {
     const member = this.#findMember(name);
     if (member === undefined) return;
-    const { dial: direct, welcome } = this.#deps;
+    const { dial: directDeps, welcome } = this.#deps;
     const { link: oldLink, receivedBytes } = route;
-    const isUnchanged = (): boolean => (direct.hub.findLink(name) ?? oldLink) === oldLink;
+    const isOldLinkCurrent = (): boolean => (directDeps.hub.findLink(name) ?? oldLink) === oldLink;
     let isWelcomed = false;
     // A relayed attempt is aborted if the old link receives data or is replaced meanwhile. This is checked before each
     // write, because the other side drops the old link as soon as it gets the last handshake message.
-    const mayWrite = (): boolean => isWelcomed || (isUnchanged() && (oldLink?.receivedBytes ?? 0) === receivedBytes);
+    const mayWrite = (): boolean =>
+      isWelcomed || (isOldLinkCurrent() && (oldLink?.receivedBytes ?? 0) === receivedBytes);
     // If the member's event loop was only blocked, it responds on the old link and through the relay at the same time,
     // and the relayed response may arrive first. Delay that one, so that data on the old link can still abort the
     // attempt.
-    const holdMs = oldLink === undefined ? 0 : direct.hello.options.watchMs / 2;
-    const deps = via === undefined ? direct : dialThrough(direct, via, name, { holdMs, mayWrite });
-    const dial = new Dial(deps, { purpose: 'link', insists: true, wanted: name }, (outcome) => {
+    const holdMs = oldLink === undefined ? 0 : directDeps.hello.options.watchMs / 2;
+    const deps = relayLink === undefined ? directDeps : dialThrough(directDeps, relayLink, name, { holdMs, mayWrite });
+    const dial = new Dial(deps, { purpose: 'link', insists: true, expectedName: name }, (outcome) => {
       route.attempt = undefined;
       if (outcome.kind !== 'welcome') return;
       const { link, peer } = outcome;
       isWelcomed = true;
       const isOldSilent = this.#isSilent(name, route);
-      welcome(link, peer, isUnchanged());
+      welcome(link, peer, isOldLinkCurrent());
       if (!link.up) return;
       if (isOldSilent) oldLink?.close('silent');
-      this.#setRoute(name, route, link, via?.peer.name);
+      this.#setRoute(name, route, link, relayLink?.peer.name);
       // Tell the peer which relay carries the new link.
-      if (via === undefined || !peer.capabilities.has(relayCapability)) return;
-      const notice = { metadata: emptyBytes, data: textToBytes(via.peer.name), credit: 0 };
+      if (relayLink === undefined || !peer.capabilities.has(relayCapability)) return;
+      const notice = { metadata: emptyBytes, data: textToBytes(relayLink.peer.name), credit: 0 };
       link.open({ kind: 'relay', interaction: 'fire-and-forget', ...notice }, ignoringSink);
     });
     route.attempt?.dial.cancel();
-    route.attempt = { dial, isDirect: via === undefined };
-    dial.start(member.address, direct.hello.options.dialTimeoutMs);
+    route.attempt = { dial, isDirect: relayLink === undefined };
+    dial.start(member.address, directDeps.hello.options.dialTimeoutMs);
   }
 
   /**

@@ -33,11 +33,11 @@ export interface LinklessWatchDeps {
 /** The result of one check of all links. */
 export interface LinksCheck {
   /** True if any link has received data since the last check. */
-  readonly isHeard: boolean;
+  readonly hasReceivedData: boolean;
   /** True if all links have been quiet for so long that they count as silent. */
   readonly isSilent: boolean;
   /** All members, if none of them has responded to its KEEPALIVE. Otherwise undefined. */
-  readonly unanswering: readonly Member[] | undefined;
+  readonly unresponsiveMembers: readonly Member[] | undefined;
 }
 
 /** An outage: a period in which no link receives data. */
@@ -82,16 +82,19 @@ export class LinklessWatch {
     return this.#outage !== undefined;
   }
 
-  onCheck({ isHeard, isSilent, unanswering }: LinksCheck): void {
+  onCheck({ hasReceivedData, isSilent, unresponsiveMembers }: LinksCheck): void {
     const outage = this.#outage;
-    this.#wasLinked ||= isHeard;
+    this.#wasLinked ||= hasReceivedData;
     if (outage === undefined) {
-      if (unanswering !== undefined && this.#wasLinked) this.#begin(unanswering);
+      if (unresponsiveMembers !== undefined && this.#wasLinked) this.#begin(unresponsiveMembers);
       return;
     }
     outage.checkCount += 1;
     outage.isSilent ||= isSilent;
-    if (isHeard || outage.checkCount > (outage.firstGossipAt === undefined ? quietChecksMax : outageChecksMax)) {
+    if (
+      hasReceivedData ||
+      outage.checkCount > (outage.firstGossipAt === undefined ? quietChecksMax : outageChecksMax)
+    ) {
       this.end();
     }
   }
@@ -105,10 +108,10 @@ export class LinklessWatch {
 
   #begin(members: readonly Member[]): void {
     this.#wasLinked = false;
-    const unignore = this.#deps.membership.ignore?.(members, (member) => this.#isIgnored(member));
-    if (unignore === undefined) return;
+    const stopIgnoring = this.#deps.membership.ignore?.(members, (member) => this.#isIgnored(member));
+    if (stopIgnoring === undefined) return;
     const initialState = { isSilent: false, firstGossipAt: undefined, dial: undefined, isReported: false };
-    this.#outage = { stopIgnoring: unignore, checkCount: 0, ...initialState };
+    this.#outage = { stopIgnoring: stopIgnoring, checkCount: 0, ...initialState };
   }
 
   /**
@@ -132,7 +135,7 @@ export class LinklessWatch {
   #dial(outage: Outage, { name, address }: Member): void {
     if (outage !== this.#outage || outage.dial !== undefined) return;
     const { dial: deps, logger } = this.#deps;
-    outage.dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: name }, (outcome) => {
+    outage.dial = new Dial(deps, { purpose: 'exchange', insists: false, expectedName: name }, (outcome) => {
       outage.dial = undefined;
       if (outcome.kind === 'welcome') {
         outcome.link.close('closed');

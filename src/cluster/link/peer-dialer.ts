@@ -4,7 +4,7 @@ import { jitterMs, type Random } from '../../base/random.js';
 import { retryDelayMs } from '../../base/time/backoff.js';
 import { Dial, type DialDeps, type DialOutcome } from './dial.js';
 import type { LinkOptions } from './link-options.js';
-import { isWinner } from './tie-break.js';
+import { winsTieBreak } from './tie-break.js';
 
 /**
  * Dials one member until there is a link (an authenticated connection), with exponential backoff and jitter.
@@ -87,7 +87,7 @@ export class PeerDialer {
     const { options } = this.#deps;
     const dial = new Dial(
       this.#deps.dial,
-      { purpose: 'link', insists: this.#wasDuplicate, wanted: this.#target.name },
+      { purpose: 'link', insists: this.#wasDuplicate, expectedName: this.#target.name },
       (outcome) => this.#onOutcome(outcome),
     );
     this.#dial = dial;
@@ -110,7 +110,7 @@ export class PeerDialer {
     const { options, random, self } = this.#deps;
     const spreadMs = spreadMsPerMember * this.#deps.memberCount();
     // If both nodes dial, the connection of the one with the smaller name wins, so the other one waits longer.
-    const yieldMs = isWinner(self.name, this.#target.name) ? 0 : options.dialYieldMs;
+    const yieldMs = winsTieBreak(self.name, this.#target.name) ? 0 : options.dialYieldMs;
     // Spread the first dial over a short time, so that the nodes of a large starting cluster do not all dial together.
     if (this.#failureCount === 0) return jitterMs(random, spreadMs + yieldMs, 0.5);
     const backoff = { backoffMs: options.redialMinMs, backoffMaxMs: options.redialMaxMs };

@@ -381,8 +381,8 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
 
   #begin(interaction: Interaction, payload: JsPayload, endpoints: JsEndpoints): RsocketJsStream {
     const stream = new RsocketJsStream(this, interaction, false);
-    stream.down = endpoints.down;
-    stream.up = endpoints.up;
+    stream.outgoingSubscriber = endpoints.outgoingSubscriber;
+    stream.incomingSubscription = endpoints.incomingSubscription;
     stream.sendCredit = endpoints.credit;
     stream.payload = PayloadView.of(payload.metadata ?? emptyBytes, payload.data ?? emptyBytes);
     this.#register(stream, 0);

@@ -27,7 +27,7 @@ export function openJsStream(js: RsocketJs, socket: JsSocket, stream: RsocketJsS
     case 'response':
       socket.requestResponse(payload).subscribe({
         onSubscribe: (cancel) => {
-          stream.up = { request: () => undefined, cancel };
+          stream.incomingSubscription = { request: () => undefined, cancel };
         },
         onComplete: (response) => stream.onItem(response.metadata ?? emptyBytes, response.data ?? emptyBytes, true),
         onError: (error) => stream.onError(toStreamFailure(error)),
@@ -44,7 +44,7 @@ export function openJsStream(js: RsocketJs, socket: JsSocket, stream: RsocketJsS
 function receiveFrom(source: Flowable<JsPayload>, stream: RsocketJsStream, credit: number): void {
   source.subscribe({
     onSubscribe: (subscription) => {
-      stream.up = subscription;
+      stream.incomingSubscription = subscription;
       subscription.request(credit);
     },
     onNext: (item) => stream.onItem(item.metadata ?? emptyBytes, item.data ?? emptyBytes, false),
@@ -57,7 +57,7 @@ function receiveFrom(source: Flowable<JsPayload>, stream: RsocketJsStream, credi
 function sourceOf(js: RsocketJs, stream: RsocketJsStream, first: JsPayload): Flowable<JsPayload> {
   return new js.flowable.Flowable<JsPayload>((subscriber) => {
     let isFirst = true;
-    stream.down = subscriber;
+    stream.outgoingSubscriber = subscriber;
     subscriber.onSubscribe({
       request: (count) => {
         const remainingCredit = isFirst ? count - 1 : count;

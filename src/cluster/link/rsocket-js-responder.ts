@@ -20,8 +20,8 @@ export type BeginStream = (interaction: Interaction, payload: JsPayload, endpoin
  * the peer's items.
  */
 export interface JsEndpoints {
-  readonly down?: JsSubscriber;
-  readonly up?: JsSubscription | undefined;
+  readonly outgoingSubscriber?: JsSubscriber;
+  readonly incomingSubscription?: JsSubscription | undefined;
   /** Initial number of items that may be sent. */
   readonly credit: number;
 }
@@ -33,21 +33,22 @@ export function createJsResponder(js: RsocketJs, begin: BeginStream): JsResponde
     fireAndForget: (payload) => void begin('fire-and-forget', payload, { credit: 0 }),
     requestResponse: (payload): Single<JsPayload> =>
       new SingleClass<JsPayload>((subject) => {
-        const down: JsSubscriber = {
+        const outgoingSubscriber: JsSubscriber = {
           onComplete: (response) => subject.onComplete(response ?? {}),
           onError: (error) => subject.onError(error),
         };
         let stream: RsocketJsStream | undefined;
         subject.onSubscribe(() => stream?.onCancel());
-        stream = begin('response', payload, { down, credit: 1 });
+        stream = begin('response', payload, { outgoingSubscriber, credit: 1 });
       }),
     requestStream: (payload): Flowable<JsPayload> =>
       new FlowableClass<JsPayload>((subscriber) => {
         let stream: RsocketJsStream | undefined;
         subscriber.onSubscribe({
           request: (count) => {
-            if (stream === undefined) stream = begin('stream', payload, { down: subscriber, credit: count });
-            else stream.onRequestN(count);
+            if (stream === undefined) {
+              stream = begin('stream', payload, { outgoingSubscriber: subscriber, credit: count });
+            } else stream.onRequestN(count);
           },
           cancel: () => stream?.onCancel(),
         });
@@ -64,15 +65,16 @@ function channelOf(js: RsocketJs, begin: BeginStream, payloads: Flowable<JsPaylo
   return new js.flowable.Flowable<JsPayload>((subscriber) => {
     let stream: RsocketJsStream | undefined;
     const start = (credit: number): void => {
-      let up: RsocketJsStream['up'];
+      let incomingSubscription: RsocketJsStream['incomingSubscription'];
       payloads.subscribe({
         onSubscribe: (subscription) => {
-          up = subscription;
+          incomingSubscription = subscription;
           subscription.request(1);
         },
         onNext: (item) => {
-          if (stream === undefined) stream = begin('channel', item, { down: subscriber, up, credit });
-          else stream.onItem(item.metadata ?? emptyBytes, item.data ?? emptyBytes, false);
+          if (stream === undefined) {
+            stream = begin('channel', item, { outgoingSubscriber: subscriber, incomingSubscription, credit });
+          } else stream.onItem(item.metadata ?? emptyBytes, item.data ?? emptyBytes, false);
         },
         onComplete: () => stream?.onComplete(),
         onError: (error) => stream?.onError(toStreamFailure(error)),

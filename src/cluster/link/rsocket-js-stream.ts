@@ -27,9 +27,9 @@ export class RsocketJsStream implements Stream, IncomingStream {
    */
   requestEnd = 0;
   /** The library's subscriber, to which this side's items are sent. */
-  down: JsSubscriber | undefined;
+  outgoingSubscriber: JsSubscriber | undefined;
   /** The library's subscription to the peer's items. */
-  up: JsSubscription | undefined;
+  incomingSubscription: JsSubscription | undefined;
   readonly #host: RsocketJsHost;
   #isRegistered = true;
 
@@ -72,7 +72,7 @@ export class RsocketJsStream implements Stream, IncomingStream {
   complete(): void {
     if (!this.isSending) return;
     this.isSending = false;
-    this.down?.onComplete(undefined);
+    this.outgoingSubscriber?.onComplete(undefined);
     this.releaseIfDone();
   }
 
@@ -82,22 +82,24 @@ export class RsocketJsStream implements Stream, IncomingStream {
       this.cancel();
       return;
     }
-    const { down } = this;
+    const { outgoingSubscriber: subscriber } = this;
     this.#end();
-    down?.onError(this.#host.toError(code, bytesToText(data)));
+    subscriber?.onError(this.#host.toError(code, bytesToText(data)));
   }
 
   request(count: number): void {
-    if (this.isReceiving && count >= 1 && this.interaction !== 'response') this.up?.request(Math.floor(count));
+    if (this.isReceiving && count >= 1 && this.interaction !== 'response') {
+      this.incomingSubscription?.request(Math.floor(count));
+    }
   }
 
   cancel(): void {
     if (!this.isReceiving && !(this.isRequester && this.isSending)) return;
-    const { up } = this;
+    const { incomingSubscription: subscription } = this;
     this.isReceiving = false;
     if (this.isRequester) this.#end();
     else this.releaseIfDone();
-    up?.cancel();
+    subscription?.cancel();
   }
 
   // Called by the library.
@@ -168,10 +170,10 @@ export class RsocketJsStream implements Stream, IncomingStream {
     if (isLast) this.isSending = false;
     const payload = this.#host.toPayload(metadata, data);
     if (this.interaction === 'response') {
-      this.down?.onComplete(payload);
+      this.outgoingSubscriber?.onComplete(payload);
     } else {
-      this.down?.onNext?.(payload);
-      if (isLast) this.down?.onComplete(undefined);
+      this.outgoingSubscriber?.onNext?.(payload);
+      if (isLast) this.outgoingSubscriber?.onComplete(undefined);
     }
     this.releaseIfDone();
   }

@@ -13,7 +13,7 @@ import type { LinkOptions } from './link-options.js';
 import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';
 import { emptyBytes } from '../../base/bytes.js';
 import type { UnauthenticatedConnection } from '../../io/transport/unauthenticated-limit.js';
-import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
+import { SendBufferAccount, type SendBufferLimit } from '../../io/transport/unread-bytes.js';
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 
 /**
@@ -39,18 +39,18 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly connection: InnerConnection;
   readonly engine: LinkEngine;
   /** The entry of an accepted connection in the limit of unauthenticated clients, until its handshake ends. */
-  stranger: UnauthenticatedConnection | undefined;
+  unauthenticatedEntry: UnauthenticatedConnection | undefined;
   readonly #owner: LinkOwner;
   readonly #clock: Clock;
   readonly #options: LinkOptions;
   readonly #tickPhaseMs: number;
   /** The node's shared budget for output that clients have not read yet. */
-  readonly #unread: UnreadBytes | undefined;
+  readonly #unreadBudget: SendBufferLimit | undefined;
   /**
    * Tracks the output that an RSocket client or account has not read, and may close the link to free memory. Never set
    * for a peer with the cluster key.
    */
-  #slowReader: SlowReader | undefined;
+  #slowReader: SendBufferAccount | undefined;
   readonly #scheduler: ClientScheduler;
   /** Throttles the input of an accepted connection. Removed once the peer has proved the cluster key. */
   #intake: FrameIntake | undefined;
@@ -84,7 +84,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#clock = deps.clock;
     this.#options = deps.options;
     this.#tickPhaseMs = deps.tickPhaseMs;
-    this.#unread = deps.unread;
+    this.#unreadBudget = deps.unread;
     this.#scheduler = deps.scheduler;
     const receive = (bytes: Uint8Array): void => this.#read(deps.clock.now(), bytes);
     if (!deps.isDialer) this.#intake = new FrameIntake(deps.scheduler, { connection: deps.connection, receive });
@@ -120,7 +120,7 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   /** True if the peer is an RSocket client or an account, and has logged in. */
-  #isClient(): boolean {
+  #isThrottledClient(): boolean {
     const peer = this.#peer;
     return !this.isDialer && peer !== unknownPeer && (peer.role === 'stock' || peer.account !== undefined);
   }
@@ -173,7 +173,7 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   /** Opens a handshake stream, before the link is up. `tag` is the kind byte to send before the metadata. */
-  openEarly(tag: number, request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
+  openHandshakeStream(tag: number, request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
     return this.#state === 'hello' ? this.engine.open(tag, request, sink) : 'down';
   }
 
@@ -182,9 +182,11 @@ export class RsocketLink implements Link, RsocketEffects {
     if (this.#state !== 'hello') return;
     this.#peer = peer;
     this.#state = 'up';
-    if (this.#isClient()) {
+    if (this.#isThrottledClient()) {
       this.#intake?.throttle(peer.account ?? peer.name);
-      if (this.#unread !== undefined) this.#slowReader = new SlowReader(this.#unread, () => this.#abort());
+      if (this.#unreadBudget !== undefined) {
+        this.#slowReader = new SendBufferAccount(this.#unreadBudget, () => this.#abort());
+      }
     } else this.#intake = undefined;
     // The peer is authenticated, so the small frame size limit of the handshake ends. An account gets its own payload
     // limit.
@@ -231,7 +233,7 @@ export class RsocketLink implements Link, RsocketEffects {
    */
   flushSoon(isLone = false): void {
     const clock = this.#clock;
-    if (this.#isClient()) clock.afterTurn(this.#flushInTimeSlice);
+    if (this.#isThrottledClient()) clock.afterTurn(this.#flushInTimeSlice);
     else if (isLone && clock.afterTurnOrSooner !== undefined) clock.afterTurnOrSooner(this.#flush);
     else clock.afterTurn(this.#flush);
   }
@@ -281,7 +283,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#lastReceivedAt = now;
     this.#hasReceived = true;
     this.#receivedBytes += bytes.length;
-    this.stranger?.addReceivedBytes(bytes.length);
+    this.unauthenticatedEntry?.addReceivedBytes(bytes.length);
     const excessBytes = this.#state === 'hello' ? this.#receivedBytes - this.#options.helloBytesMax : 0;
     if (excessBytes <= 0) {
       this.#receive(now, bytes);
@@ -339,7 +341,7 @@ export class RsocketLink implements Link, RsocketEffects {
   #onProgress(): void {
     this.#countUnread();
     this.#closeIfDrained();
-    this.#owner.onMoved();
+    this.#owner.onProgress();
   }
 
   #closeIfDrained(): void {
@@ -408,7 +410,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#intake?.clear();
     this.#clock.afterTurn(() => {
       const notifications = this.#notifyEnd(reason);
-      if (this.#isClient()) this.#scheduler.runSliced(this.#peer.account ?? this.#peer.name, notifications);
+      if (this.#isThrottledClient()) this.#scheduler.runSliced(this.#peer.account ?? this.#peer.name, notifications);
       else finishNow(notifications);
     });
   }
@@ -427,7 +429,7 @@ export interface LinkDeps {
   readonly clock: Clock;
   readonly pool: SlabPool;
   readonly scheduler: ClientScheduler;
-  readonly unread?: UnreadBytes | undefined;
+  readonly unread?: SendBufferLimit | undefined;
   readonly options: LinkOptions;
   /**
    * Offset of this node's ticks within the keep-alive period. It differs between nodes, so that they do not all send at
@@ -443,7 +445,7 @@ export interface LinkOwner {
   onRequest(link: RsocketLink, stream: IncomingStream): StreamSink;
   onCallbackFailed(link: RsocketLink, error: unknown): void;
   /** Bytes were sent or received, so the link may have become idle. */
-  onMoved(): void;
+  onProgress(): void;
   /** Called once per keep-alive period. */
   onTick(link: RsocketLink): void;
   /** Called once, after the link has ended and its streams were notified. */

@@ -20,13 +20,13 @@ import type { NodeId } from '../../base/ids.js';
 export function judgeHello(self: NodeId, hello: HelloClaim, current: CurrentLinkState): HelloVerdict {
   const { linkEpoch, knownEpoch } = current;
   if (hello.epoch < Math.max(linkEpoch ?? 0, knownEpoch ?? 0)) return 'stale';
-  const helloWins = hello.insists || isWinner(hello.name, self.name);
+  const helloWins = hello.insists || winsTieBreak(hello.name, self.name);
   if (linkEpoch === undefined) return current.isDialing && !helloWins ? 'hold' : 'take';
   return linkEpoch < hello.epoch || helloWins ? 'replace' : 'duplicate';
 }
 
 /** True if the dial of `name` wins over that of `other`. */
-export function isWinner(name: string, other: string): boolean {
+export function winsTieBreak(name: string, other: string): boolean {
   return name < other;
 }
 

@@ -78,7 +78,7 @@ export class SwimMembership implements Membership {
     const gossip = this.#createGossip();
     this.gossip = gossip;
     this.#swim = createSwimMachine(deps, this.#options, {
-      heard: (message) => gossip.receive(message),
+      onMessage: (message) => gossip.receive(message),
       ...(this.#datagramSeal === undefined ? {} : { datagramSeal: this.#datagramSeal }),
     });
     this.#phases = new SwimPhases(clock, logger, this.#options.name);
@@ -224,7 +224,7 @@ export class SwimMembership implements Membership {
     this.#loop.start();
     const { seeds, address, joinTimeoutMs, joinRequired } = this.#options;
     if (hasNoSeeds(seeds, address)) {
-      this.#swim.comeUp(clock.now(), this.#effects);
+      this.#swim.startAlone(clock.now(), this.#effects);
     } else {
       // With no addresses, this only moves the machine to the phase `joining`. The seed loop supplies the addresses.
       this.#swim.contact([], this.#effects);
@@ -250,7 +250,7 @@ export class SwimMembership implements Membership {
     // If the program has configured no seeds, default addresses were tried, and it is normal that none responds.
     if (hasGuessedSeeds) this.#logger.info('this is the first node', fields);
     else this.#logger.warn(aloneMessage, fields);
-    this.#swim.comeUp(this.#deps.clock.now(), this.#effects);
+    this.#swim.startAlone(this.#deps.clock.now(), this.#effects);
   }
 
   /** Resolves when enough members know that this node leaves, or after `timeoutMs`. */
@@ -320,7 +320,7 @@ export class SwimMembership implements Membership {
       },
       exchange: (to, name, bytes) => this.#streams.exchange(to, name, bytes),
       changed: (event) => this.#notifier.add(event),
-      phased: (phase, error) => {
+      phaseChanged: (phase, error) => {
         this.#phases.change(phase, error);
         // These phases are final: the join was refused, this node has left, or a later node has taken its name.
         if (phase === 'refused' || phase === 'left' || phase === 'deposed') {

@@ -64,7 +64,7 @@ export function createDatagramSeal(
 export function createSwimMachine(
   deps: SwimMembershipDeps,
   options: ResolvedSwimMembershipOptions,
-  parts: Pick<SwimSetup, 'datagramSeal' | 'heard'>,
+  parts: Pick<SwimSetup, 'datagramSeal' | 'onMessage'>,
 ): SwimMachine {
   const { clock, random, catalogue, socket } = deps;
   const { name, address, metadata, wireVersions } = options;
@@ -74,7 +74,7 @@ export function createSwimMachine(
     identity: { name, epoch, address, metadata, wireMin: wireVersions.min, wireMax: wireVersions.max },
     random: random.fork('swim'),
     ...(catalogue === undefined ? {} : { catalogue }),
-    leadsTo: socket.leadsTo?.bind(socket),
+    resolvesTo: socket.leadsTo?.bind(socket),
     ...parts,
   });
 }

@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Context, TextMapGetter, TextMapSetter } from '@opentelemetry/api';
 import type { AsyncContext } from '../../io/nodejs/async-context.js';
 import { isSystemService } from '../access/system-names.js';
-import { captureEntry, type EnterContext } from './emit-in.js';
+import { captureContextRunner, type EnterContext } from './emit-in.js';
 import type { OpenContext } from './open-context.js';
 import type { CallContext } from './service-types.js';
 import { findCallerTrace, loadTraceApi, type TraceApi } from './trace-api.js';
@@ -43,7 +43,7 @@ let storageUsers = 0;
 /**
  * Tracks which incoming call the running code belongs to, so that calls made by a handler inherit its deadline, its
  * depth (the number of nested calls) and its trace. Each node has one: the serving side enters it with `run`, and the
- * calling side reads it with `outerOf` and `inject`. On nodes with context propagation, it also stores the request
+ * calling side reads it with `findInheritedLimits` and `inject`. On nodes with context propagation, it also stores the request
  * context of `node.context`.
  *
  * On Node 20 an AsyncLocalStorage slows down every promise of the process after its first use. With `inheritance:
@@ -64,13 +64,13 @@ export class CallScope {
    * A clock that reuses one reading of the time for a burst of calls. The check for a trace SDK is cached for as long
    * as that reading. `reading` is the sequence number of the cached reading, or 0 if there is none.
    */
-  readonly #turn: Pick<TurnClock, 'reading'>;
+  readonly #cachedClock: Pick<TurnClock, 'reading'>;
   /** True once something may read the current call. Until then `run` does not use the storage. */
   #isTracking: boolean;
   /** True while this scope is counted in `storageUsers`. */
   #usesStorage = false;
   /** The number of the clock reading during which the last check found no trace SDK, or 0. */
-  #untracedReading = 0;
+  #readingNumberWithoutSdk = 0;
   #traceApi: TraceApi | undefined;
   /** The call whose handler is running now, synchronously. */
   #syncCall: CallContext | undefined;
@@ -79,7 +79,7 @@ export class CallScope {
     options: { readonly tracing: boolean; readonly inheritance: boolean | 'lazy' },
     turn: Pick<TurnClock, 'reading'>,
   ) {
-    this.#turn = turn;
+    this.#cachedClock = turn;
     this.#tracing = options.tracing;
     this.#inheritsCalls = options.inheritance !== false;
     this.#isLazy = options.inheritance === 'lazy';
@@ -118,7 +118,7 @@ export class CallScope {
    * call loops. Built-in services may legitimately trigger each other forever and would reach the depth limit, so after
    * the handler has ended, a call from or to one of them inherits nothing.
    */
-  outerOf(service: string): Pick<CallContext, 'depth' | 'remainingMs'> | undefined {
+  findInheritedLimits(service: string): Pick<CallContext, 'depth' | 'remainingMs'> | undefined {
     const call = this.current();
     if (call === undefined || isBackgroundService(service)) return undefined;
     if (call.isHandled !== true) return call;
@@ -130,13 +130,13 @@ export class CallScope {
    * Captures the request context, current call and trace that a streaming call inherits from the running code. Returns
    * `undefined` if there are none.
    */
-  captureCaller(hasContexts: boolean): StreamCaller | undefined {
+  captureCaller(hasContextPropagation: boolean): StreamCaller | undefined {
     const { context } = this;
     // On a node with context propagation, code without a context belongs to no request, even if a built-in handler
     // started it.
-    const call = hasContexts && context === undefined ? undefined : this.current();
+    const call = hasContextPropagation && context === undefined ? undefined : this.current();
     const enterScope = call === undefined && context === undefined ? undefined : this.#captureScope(call);
-    const api = this.#findApi();
+    const api = this.#findTraceApi();
     if (api === undefined) return enterScope && { context, enter: enterScope };
     const trace = findCallerTrace(api);
     if (enterScope === undefined) return trace && { context, enter: (work) => api.context.with(trace, work) };
@@ -164,7 +164,7 @@ export class CallScope {
   /** Runs a handler with its call as the current one and inside the caller's trace. */
   run(call: CallContext, work: Handler, input: unknown): unknown {
     // Each propagator has its own header names, so any header may carry trace context.
-    const api = hasFields(call.headers) ? this.#findApi() : undefined;
+    const api = hasFields(call.headers) ? this.#findTraceApi() : undefined;
     if (api === undefined) return this.#enter(call, work, input);
     const trace = api.propagation.extract(api.context.active(), call.headers, headerGetter);
     return api.context.with(trace, () => this.#enter(call, work, input));
@@ -175,7 +175,7 @@ export class CallScope {
    * nearer parent.
    */
   runInTrace(headers: Readonly<Record<string, string>>, work: () => unknown): unknown {
-    const api = hasFields(headers) ? this.#findApi() : undefined;
+    const api = hasFields(headers) ? this.#findTraceApi() : undefined;
     if (api === undefined) return work();
     const active = api.context.active();
     const callerContext = api.propagation.extract(active, headers, headerGetter);
@@ -185,8 +185,8 @@ export class CallScope {
   }
 
   /** Adds trace context and baggage to the headers of an outgoing call. Returns the same object when there is none. */
-  inject(headers: Readonly<Record<string, string>> | undefined): Readonly<Record<string, string>> | undefined {
-    const api = this.#findApi();
+  addTraceHeaders(headers: Readonly<Record<string, string>> | undefined): Readonly<Record<string, string>> | undefined {
+    const api = this.#findTraceApi();
     if (api === undefined) return headers;
     const active: Context = api.context.active();
     // There is neither a span nor baggage.
@@ -198,7 +198,7 @@ export class CallScope {
 
   /** Captures the async context. `#syncCall` is restored too, because the storage may not hold the call. */
   #captureScope(call: ScopedCall | undefined): EnterContext {
-    const enter = captureEntry();
+    const enter = captureContextRunner();
     return (work) => {
       const outer = this.#syncCall;
       this.#syncCall = call;
@@ -210,7 +210,7 @@ export class CallScope {
     };
   }
 
-  #findApi(): TraceApi | undefined {
+  #findTraceApi(): TraceApi | undefined {
     if (this.#traceApi === undefined && this.#tracing && this.#hasTraceSdk()) this.#traceApi = loadTraceApi();
     return this.#traceApi;
   }
@@ -221,10 +221,10 @@ export class CallScope {
    * until the clock takes a new reading.
    */
   #hasTraceSdk(): boolean {
-    const { reading } = this.#turn;
-    if (reading !== 0 && reading === this.#untracedReading) return false;
+    const { reading } = this.#cachedClock;
+    if (reading !== 0 && reading === this.#readingNumberWithoutSdk) return false;
     const hasSdk = traceGlobal in globalThis;
-    this.#untracedReading = hasSdk ? 0 : reading;
+    this.#readingNumberWithoutSdk = hasSdk ? 0 : reading;
     return hasSdk;
   }
 

@@ -234,18 +234,18 @@ export function majorOf(version: string): string {
 export interface ContractMismatch {
   readonly why: string;
   /** True if no method can be called, false if only some cannot. */
-  readonly isComplete: boolean;
+  readonly affectsAllMethods: boolean;
 }
 
 /** Compares an instance with the contract of a caller. An instance may have more methods than the caller knows. */
 export function findMismatch(expected: ServiceDescription, offered: ServiceDescription): ContractMismatch | undefined {
   if (expected.hash === offered.hash) return undefined;
   const why = findVersionError(expected, offered);
-  if (why !== undefined) return { why, isComplete: true };
+  if (why !== undefined) return { why, affectsAllMethods: true };
   const names = Object.keys(expected.methods);
   const errors = names.flatMap((name) => findMethodError(expected, offered, name) ?? []);
   if (errors.length === 0) return undefined;
-  return { why: errors.join('; '), isComplete: errors.length === names.length };
+  return { why: errors.join('; '), affectsAllMethods: errors.length === names.length };
 }
 
 /** Returns why a caller cannot use one method of an instance, or `undefined` when it can. */

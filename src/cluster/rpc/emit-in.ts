@@ -12,16 +12,16 @@ import { captureContext } from '../../io/nodejs/async-context.js';
 export type EnterContext = <Result>(work: () => Result) => Result;
 
 /** Captures the current async context, and returns a function that runs work in it. */
-export function captureEntry(): EnterContext {
+export function captureContextRunner(): EnterContext {
   const context = captureContext();
   return (work) => context.runInAsyncScope(work);
 }
 
-const emitters = new WeakSet<object>();
+const contextSettingSubscribers = new WeakSet<object>();
 
 /** Returns true if `emitIn` created the subscriber, which therefore chooses its contexts itself. */
-export function isEmitter(subscriber: object): boolean {
-  return emitters.has(subscriber);
+export function setsOwnContext(subscriber: object): boolean {
+  return contextSettingSubscribers.has(subscriber);
 }
 
 /**
@@ -39,7 +39,7 @@ export function emitIn<T>(
     () => enter(() => destination.complete()),
     (error: unknown) => enter(() => destination.error(error)),
   );
-  emitters.add(subscriber);
+  contextSettingSubscribers.add(subscriber);
   return subscriber;
 }
 
@@ -48,5 +48,5 @@ export function emitIn<T>(
  * which would otherwise emit in the context of the request that caused the change or opened the connection.
  */
 export function inSubscriberContext<T>(source: Observable<T>): Observable<T> {
-  return new Observable((subscriber) => source.subscribe(emitIn(subscriber, captureEntry())));
+  return new Observable((subscriber) => source.subscribe(emitIn(subscriber, captureContextRunner())));
 }

@@ -2,7 +2,7 @@ import type { Observer, OperatorFunction, Subscriber, TeardownLogic } from 'rxjs
 import { Observable } from 'rxjs/internal/Observable';
 import { isObservable } from 'rxjs/internal/util/isObservable';
 import { readField } from '../../base/errors.js';
-import { captureEntry, emitIn, type EnterContext, isEmitter } from './emit-in.js';
+import { captureContextRunner, emitIn, type EnterContext, setsOwnContext } from './emit-in.js';
 import { mayAccumulate } from './may-accumulate.js';
 
 /** The context operations that a guarded pipeline needs, for one `observe` call. */
@@ -32,18 +32,22 @@ const sources = new WeakMap<Observable<unknown>, Observable<unknown>>();
  * An operator that queues or combines values would break this. For example, `concatMap` starts Bob's queued event when
  * the work for Alice's event completes, and so in Alice's context. The calls for Bob would then carry Alice's user id.
  *
- * The result is therefore guarded: it overrides `pipe` and `lift`, so that an `OperatorWatch` wraps each operator. A
+ * The result is therefore guarded: it overrides `pipe` and `lift`, so that an `OperatorGuard` wraps each operator. A
  * value keeps its context where it is certain which input caused it, and otherwise gets the empty context, which
  * belongs to no request.
  *
- * `isOperand` is true if the result is passed to an operator function. Such a function may subscribe with a plain
+ * `isInsidePipe` is true if the result is passed to an operator function. Such a function may subscribe with a plain
  * observer and queue the values itself, so direct subscribers then get the empty context.
  */
-export function guardPipeline<T>(source: Observable<T>, contexts: PipelineContexts, isOperand = false): Observable<T> {
+export function guardPipeline<T>(
+  source: Observable<T>,
+  contexts: PipelineContexts,
+  isInsidePipe = false,
+): Observable<T> {
   const contextless = new Observable<T>((subscriber) =>
     source.subscribe(emitIn(subscriber, contexts.enterEmptyContext)),
   );
-  const directSource = isOperand ? contextless : source;
+  const directSource = isInsidePipe ? contextless : source;
   const guarded = new Observable<T>();
   sources.set(guarded, source);
   return Object.assign(guarded, {
@@ -57,16 +61,16 @@ export function guardPipeline<T>(source: Observable<T>, contexts: PipelineContex
       // `refCount` works only with that very Observable as its source, so it is applied without a guard.
       if (this !== guarded) return new Observable((subscriber) => operator.call(subscriber, this));
       const stage: Stage = { source, operator, contexts, currentInput: undefined };
-      const watched = new Observable((subscriber) => new OperatorWatch(stage, subscriber).start());
-      return guardPipeline(watched, contexts, isOperand);
+      const withGuardedOperator = new Observable((subscriber) => new OperatorGuard(stage, subscriber).start());
+      return guardPipeline(withGuardedOperator, contexts, isInsidePipe);
     },
     pipe(...operators: readonly OperatorFunction<unknown, unknown>[]): Observable<unknown> {
       if (operators.length === 0) return guarded;
-      // Apply the operators with `isOperand` set, then restore the caller's setting on the final Observable.
+      // Apply the operators with `isInsidePipe` set, then restore the caller's setting on the final Observable.
       let result: Observable<unknown> = guardPipeline(source, contexts, true);
       for (const operator of operators) result = operator(result);
       const finalSource = sources.get(result);
-      return finalSource === undefined ? result : guardPipeline(finalSource, contexts, isOperand);
+      return finalSource === undefined ? result : guardPipeline(finalSource, contexts, isInsidePipe);
     },
   });
 }
@@ -108,7 +112,7 @@ interface Cause {
  * Invariant: `#mayHoldValue` and `#feedsSubjects` only change from false to true. In an uncertain case a context is dropped
  * rather than guessed.
  */
-class OperatorWatch {
+class OperatorGuard {
   readonly #stage: Stage;
   readonly #enterEmptyContext: EnterContext;
   /** Returns true if a value may be processed in the current context. */
@@ -123,7 +127,7 @@ class OperatorWatch {
    * Context for inner subscriptions that no value has caused. During `start` it is the subscriber's, in which
    * `mergeWith` must subscribe to its other sources. Afterwards it is the empty context.
    */
-  #enterUncaused = captureEntry();
+  #enterFallbackContext = captureContextRunner();
   /**
    * True once the operator may be holding a value of another request: one that caused no output, or one from a second
    * source.
@@ -152,12 +156,12 @@ class OperatorWatch {
     output.add = (teardown) => {
       if (isSubscriber(teardown) && !this.#roles.has(teardown)) {
         this.#stage.accumulates ??= mayAccumulate(teardown);
-        this.#watchInner(teardown);
+        this.#guardInner(teardown);
       }
       add(teardown);
     };
     this.#roles.set(output, 'source');
-    const enterSubscriber = this.#enterUncaused;
+    const enterSubscriber = this.#enterFallbackContext;
     const input = new Observable((subscriber) => {
       // Among the RxJS operators, only `groupBy` sets `shouldUnsubscribe` on its subscriber. Waiting until it emits its
       // first group would be too late, because it is then already handling a value. An input subscriber that is unknown
@@ -170,7 +174,7 @@ class OperatorWatch {
           subscriber,
           value,
           this.#stage.accumulates !== true && this.#fitsCurrentContext(value)
-            ? captureEntry()
+            ? captureContextRunner()
             : this.#enterEmptyContext,
         ),
       );
@@ -179,7 +183,7 @@ class OperatorWatch {
       enterSubscriber(() => source.subscribe(sourceSubscriber));
     });
     add(operator.call(output, input));
-    this.#enterUncaused = this.#enterEmptyContext;
+    this.#enterFallbackContext = this.#enterEmptyContext;
   }
 
   #receive(subscriber: Subscriber<unknown>, value: unknown, enter: EnterContext): void {
@@ -213,17 +217,17 @@ class OperatorWatch {
    * context: the completion may start the next queued value, and a value of another request may trigger the
    * unsubscription.
    */
-  #watchInner(inner: Subscriber<unknown>): void {
+  #guardInner(inner: Subscriber<unknown>): void {
     this.#roles.set(inner, 'inner');
     const innerCause = this.#cause;
     if (innerCause !== undefined) innerCause.hasEffect = true;
     // The second condition is true once `start` has returned. Subscriptions made during `start` are not guarded: they
     // may lead to the source, whose values have their own contexts.
-    if (innerCause !== undefined || this.#enterUncaused === this.#enterEmptyContext) {
+    if (innerCause !== undefined || this.#enterFallbackContext === this.#enterEmptyContext) {
       guardUpstream(inner, this.#stage.contexts);
     }
     const chooseContext = (): EnterContext => {
-      if (innerCause === undefined) return this.#enterUncaused;
+      if (innerCause === undefined) return this.#enterFallbackContext;
       return this.#mayHoldValue ? this.#enterEmptyContext : innerCause.enter;
     };
     const next = inner.next.bind(inner);
@@ -268,23 +272,27 @@ export function guardUpstream(downstream: Subscriber<unknown>, contexts: Pipelin
   // registers during its constructor, before `emitIn` has marked it, so it can reach this function looking like an
   // ordinary subscriber. `add` therefore checks again, and stops if the mark has appeared since. If the mark was there
   // from the start, the caller has passed that subscriber on purpose, and its chain is guarded.
-  const wasEmitter = isEmitter(downstream);
+  const didSetOwnContext = setsOwnContext(downstream);
   const add = downstream.add.bind(downstream);
   downstream.add = (teardown) => {
-    if (isSubscriber(teardown) && (wasEmitter || !isEmitter(downstream))) guardSubscriber(teardown, contexts);
+    if (isSubscriber(teardown) && (didSetOwnContext || !setsOwnContext(downstream))) {
+      guardSubscriber(teardown, contexts);
+    }
     add(teardown);
   };
 }
 
 function guardSubscriber(subscriber: Subscriber<unknown>, contexts: PipelineContexts): void {
   // A Subject can be a teardown too, and has no `add`.
-  if (guardedSubscribers.has(subscriber) || isEmitter(subscriber) || readField(subscriber, 'add') === undefined) return;
+  if (guardedSubscribers.has(subscriber) || setsOwnContext(subscriber) || readField(subscriber, 'add') === undefined) {
+    return;
+  }
   guardUpstream(subscriber, contexts);
   const fitsCurrentContext = contexts.createCheck();
   for (const name of ['next', 'error', 'complete'] as const) {
     const notify: (value?: unknown) => void = subscriber[name].bind(subscriber);
     subscriber[name] = (value?: unknown) =>
-      isEmitter(subscriber) || fitsCurrentContext(value)
+      setsOwnContext(subscriber) || fitsCurrentContext(value)
         ? notify(value)
         : contexts.enterEmptyContext(() => notify(value));
   }

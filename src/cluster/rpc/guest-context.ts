@@ -1,4 +1,4 @@
-import { instanceKey, writeInstance } from './instance-row.js';
+import { toRowKey, writeInstance } from './instance-row.js';
 import type { ServiceContract } from './contract.js';
 import type { NodeId } from '../../base/ids.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
@@ -29,7 +29,7 @@ export class GuestContext {
   addService(contract: ServiceContract, id: string): void {
     const { name, epoch } = this.#host;
     const value = writeInstance({ contract, tags: {} });
-    this.#services.put({ kind: 'set', node: { name, epoch }, key: instanceKey(contract.name, id), value });
+    this.#services.put({ kind: 'set', node: { name, epoch }, key: toRowKey(contract.name, id), value });
   }
 }
 

@@ -2,7 +2,7 @@ import { nodeKey, type NodeId } from '../../base/ids.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
 import type { InstanceEvent, ServiceInstance } from './api.js';
 import type { SharedTable, TableChange } from '../table/api.js';
-import { instanceKey, readInstance, toInstance, writeInstance } from './instance-row.js';
+import { toRowKey, readInstance, toInstance, writeInstance } from './instance-row.js';
 import type { Registration } from './serving/registration.js';
 
 /**
@@ -53,19 +53,19 @@ export class InstanceDirectory {
   /** Announces an instance of this node to all others. Throws `too-large`. */
   add(registration: Registration): void {
     const { contract, id } = registration;
-    this.#table.set(instanceKey(contract.name, id), writeInstance(registration));
+    this.#table.set(toRowKey(contract.name, id), writeInstance(registration));
     this.#addInstance(toInstance(this.#self, registration));
   }
 
   /** Withdraws an instance of this node. */
   remove(registration: Registration): void {
     const { contract, id } = registration;
-    this.#table.remove(instanceKey(contract.name, id));
-    this.#removeInstance(contract.name, instanceKeyOf(this.#self, id));
+    this.#table.remove(toRowKey(contract.name, id));
+    this.#removeInstance(contract.name, toIndexKey(this.#self, id));
   }
 
   /** Calls `done` once, when all peers have received the current rows of this node. */
-  whenKnown(done: () => void): Unlisten {
+  whenReplicated(done: () => void): Unlisten {
     return this.#table.whenHeld(this.#table.revision, done);
   }
 
@@ -80,7 +80,7 @@ export class InstanceDirectory {
         return;
       case 'removed': {
         const [service = '', id = ''] = change.key.split('/');
-        this.#removeInstance(service, instanceKeyOf(change.node, id));
+        this.#removeInstance(service, toIndexKey(change.node, id));
         return;
       }
       // All rows of a node were removed, because it is no longer a member.
@@ -102,7 +102,7 @@ export class InstanceDirectory {
 
   #addInstance(instance: ServiceInstance): void {
     const { name } = instance.service;
-    const key = instanceKeyOf({ name: instance.node, epoch: instance.epoch }, instance.id);
+    const key = toIndexKey({ name: instance.node, epoch: instance.epoch }, instance.id);
     this.#removeInstance(name, key);
     const instances = this.#services.get(name) ?? new Map<string, ServiceInstance>();
     this.#services.set(name, instances.set(key, instance));
@@ -121,6 +121,6 @@ export class InstanceDirectory {
   }
 }
 
-function instanceKeyOf(node: NodeId, id: string): string {
+function toIndexKey(node: NodeId, id: string): string {
   return `${nodeKey(node)}/${id}`;
 }

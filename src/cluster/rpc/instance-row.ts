@@ -17,7 +17,7 @@ const tagsMax = 64;
 
 const kinds: readonly MethodKind[] = ['call', 'stream', 'channel', 'one-way'];
 
-export function instanceKey(service: string, id: string): string {
+export function toRowKey(service: string, id: string): string {
   return `${service}/${id}`;
 }
 

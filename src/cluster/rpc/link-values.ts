@@ -19,9 +19,9 @@ import { InputCopies } from './input-copies.js';
  * uses only those that the peer has confirmed on this link. Until then, and for peers that reject definitions, values
  * are self-contained. A new link starts without definitions.
  */
-export class LinkValues {
+export class LinkCodecs {
   readonly #codec: Codec;
-  readonly #laneCodec: LaneCodec | undefined;
+  readonly #dictionaryCodec: LaneCodec | undefined;
   /** Encoder shared by the links whose peer has all capabilities of the codec. */
   readonly #fullEncoder: LaneEncoder | undefined;
   /** Encoder without optional capabilities, shared by all other links. */
@@ -35,9 +35,9 @@ export class LinkValues {
   constructor(codec: Codec, readHeapLimit?: () => number) {
     this.#readHeapLimit = readHeapLimit;
     this.#codec = codec;
-    this.#laneCodec = isLaneCodec(codec) ? codec : undefined;
-    this.#fullEncoder = this.#laneCodec?.createEncoder(new Set(this.#laneCodec.capabilities));
-    this.#basicEncoder = this.#laneCodec?.createEncoder(new Set());
+    this.#dictionaryCodec = isLaneCodec(codec) ? codec : undefined;
+    this.#fullEncoder = this.#dictionaryCodec?.createEncoder(new Set(this.#dictionaryCodec.capabilities));
+    this.#basicEncoder = this.#dictionaryCodec?.createEncoder(new Set());
   }
 
   /**
@@ -46,29 +46,31 @@ export class LinkValues {
    * definitions.
    */
   codecFor(link: Link, codec: Codec): Codec {
-    if (codec !== this.#codec || this.#laneCodec === undefined || link.peer.role === 'stock') return codec;
+    if (codec !== this.#codec || this.#dictionaryCodec === undefined || link.peer.role === 'stock') return codec;
     if (link === this.#lastLink && this.#lastCodec !== undefined) return this.#lastCodec;
     this.#lastLink = link;
-    this.#lastCodec = this.#find(link, this.#laneCodec);
+    this.#lastCodec = this.#find(link, this.#dictionaryCodec);
     return this.#lastCodec;
   }
 
   /** Adds definitions of the peer. Returns false when they are malformed or too many. */
   define(link: Link, payload: PayloadView): boolean {
-    if (this.#laneCodec === undefined || link.peer.role === 'stock') return false;
-    return this.#find(link, this.#laneCodec).define(new ByteReader(payload.bytes, payload.dataStart, payload.dataEnd));
+    if (this.#dictionaryCodec === undefined || link.peer.role === 'stock') return false;
+    return this.#find(link, this.#dictionaryCodec).define(
+      new ByteReader(payload.bytes, payload.dataStart, payload.dataEnd),
+    );
   }
 
-  #find(link: Link, lane: LaneCodec): LinkCodec {
+  #find(link: Link, dictionaryCodec: LaneCodec): LinkCodec {
     const existing = this.#byLink.get(link);
     if (existing !== undefined) return existing;
-    const readsAll = lane.capabilities.every((capability) => link.peer.capabilities.has(capability));
-    const encoder = (readsAll ? this.#fullEncoder : this.#basicEncoder) ?? lane.createEncoder(new Set());
+    const readsAll = dictionaryCodec.capabilities.every((capability) => link.peer.capabilities.has(capability));
+    const encoder = (readsAll ? this.#fullEncoder : this.#basicEncoder) ?? dictionaryCodec.createEncoder(new Set());
     // A peer that logged in with an account is not fully trusted, so a value that it sends may take only a fraction of
     // the heap when decoded.
     const heapBytesMax =
       link.peer.account === undefined ? undefined : shareOfHeap('decodedValue', this.#readHeapLimit?.() ?? 0);
-    const codec = new LinkCodec(link, lane, encoder, heapBytesMax);
+    const codec = new LinkCodec(link, dictionaryCodec, encoder, heapBytesMax);
     this.#byLink.set(link, codec);
     return codec;
   }
@@ -81,7 +83,7 @@ export class LinkValues {
 export class LinkCodec implements Codec, StreamSink {
   readonly name: string;
   readonly #link: Link;
-  readonly #laneCodec: LaneCodec;
+  readonly #dictionaryCodec: LaneCodec;
   readonly #encoder: LaneEncoder;
   readonly #decoder: LaneDecoder;
   /** Number of our definitions that the peer has confirmed. */
@@ -96,47 +98,48 @@ export class LinkCodec implements Codec, StreamSink {
    */
   #reusedBufferValuesLeft = 0;
 
-  constructor(link: Link, lane: LaneCodec, encoder: LaneEncoder, heapBytesMax?: number) {
-    this.name = lane.name;
+  constructor(link: Link, dictionaryCodec: LaneCodec, encoder: LaneEncoder, heapBytesMax?: number) {
+    this.name = dictionaryCodec.name;
     this.#link = link;
-    this.#laneCodec = lane;
+    this.#dictionaryCodec = dictionaryCodec;
     this.#encoder = encoder;
-    this.#decoder = lane.createDecoder(heapBytesMax);
+    this.#decoder = dictionaryCodec.createDecoder(heapBytesMax);
   }
 
   encode(value: unknown): Uint8Array {
-    const isLent = this.#reusedBufferValuesLeft > 0;
-    const bytes = this.#encode(value, isLent);
+    const usesReusedBuffer = this.#reusedBufferValuesLeft > 0;
+    const bytes = this.#encode(value, usesReusedBuffer);
     // The next value may overwrite a result of up to `lentBytesMax` in the reusable buffer, so it must be copied. A
     // result of pooled size is copied even if it is not in that buffer, because `release` will return it to the pool,
     // which accepts only its own buffers.
-    return isMedium(bytes) || (isLent && bytes.length <= sharedBytesMax) ? copies.copy(bytes) : bytes;
+    return isPooledSize(bytes) || (usesReusedBuffer && bytes.length <= sharedBytesMax) ? bufferPool.copy(bytes) : bytes;
   }
 
   /** Like `encode`, but the next call may overwrite a result of up to `lentBytesMax`. */
-  encodeLent(value: unknown): Uint8Array {
+  encodeWithoutCopy(value: unknown): Uint8Array {
     return this.#encode(value, this.#reusedBufferValuesLeft > 0);
   }
 
   /** Returns a result of `encode` to the pool, at most once. Nothing may read it afterwards. */
   release(bytes: Uint8Array): void {
-    if (isMedium(bytes)) copies.release(bytes);
+    if (isPooledSize(bytes)) bufferPool.release(bytes);
   }
 
-  #encode(value: unknown, isLent: boolean): Uint8Array {
+  #encode(value: unknown, usesReusedBuffer: boolean): Uint8Array {
     // Some internal messages contain a part that is already encoded, whose bytes are reused.
     const packed = packAroundPart(value);
     if (packed !== undefined) return packed;
-    if (this.#failures >= failuresMax) return this.#laneCodec.encode(value);
+    if (this.#failures >= failuresMax) return this.#dictionaryCodec.encode(value);
     const encoder = this.#encoder;
-    const bytes = isLent && encoder.encodeLent !== undefined ? encoder.encodeLent(value) : encoder.encode(value);
-    if (isMedium(bytes)) this.#reusedBufferValuesLeft = reusedBufferValueCount;
-    else if (isLent) this.#reusedBufferValuesLeft -= 1;
+    const bytes =
+      usesReusedBuffer && encoder.encodeLent !== undefined ? encoder.encodeLent(value) : encoder.encode(value);
+    if (isPooledSize(bytes)) this.#reusedBufferValuesLeft = reusedBufferValueCount;
+    else if (usesReusedBuffer) this.#reusedBufferValuesLeft -= 1;
     // If the peer has not confirmed all definitions that these bytes refer to, send the missing ones, and meanwhile
     // encode the value again without definitions.
     if (encoder.needed <= this.#confirmedCount) return bytes;
     if (this.#offeredCount === 0) this.#sendDefinitions();
-    return this.#laneCodec.encode(value);
+    return this.#dictionaryCodec.encode(value);
   }
 
   decode(bytes: Uint8Array): unknown {
@@ -163,11 +166,11 @@ export class LinkCodec implements Codec, StreamSink {
    */
   toSelfContained(bytes: Uint8Array): Uint8Array {
     if (isSelfContained(bytes)) return bytes;
-    const decoder = this.#laneCodec.createDecoder();
+    const decoder = this.#dictionaryCodec.createDecoder();
     for (let index = 0; index < this.#encoder.definitionCount; index += 1) {
       decoder.define(this.#encoder.definition(index));
     }
-    return this.#laneCodec.encode(decoder.decode(bytes, 0, bytes.length));
+    return this.#dictionaryCodec.encode(decoder.decode(bytes, 0, bytes.length));
   }
 
   /**
@@ -238,7 +241,7 @@ export class LinkCodec implements Codec, StreamSink {
  * instead. Values above `lentBytesMax` are sent by reference and not copied by the link, so their buffers cannot be
  * reused.
  */
-function isMedium({ length }: Uint8Array): boolean {
+function isPooledSize({ length }: Uint8Array): boolean {
   return length > sharedBytesMax && length <= lentBytesMax;
 }
 
@@ -248,7 +251,7 @@ function isMedium({ length }: Uint8Array): boolean {
 const reusedBufferValueCount = 16;
 
 /** Buffer pool. All links share it, so that idle memory does not grow with their number. */
-const copies = new InputCopies();
+const bufferPool = new InputCopies();
 
 /**
  * Number of failed requests after which no more definitions are sent. An `invalid` response reaches the limit

@@ -129,7 +129,7 @@ export class NodeContexts implements Contexts {
   addHeaders<Options extends { readonly headers?: StringMap | undefined }>(originalOptions: Options): Options {
     if (!areWellFormed(originalOptions)) return originalOptions;
     const options = this.addMeta(originalOptions);
-    const headers = this.#scope.inject(options.headers);
+    const headers = this.#scope.addTraceHeaders(options.headers);
     return headers === options.headers || !hasRoomForSystemHeaders(headers ?? emptyStringMap)
       ? options
       : { ...options, headers };

@@ -37,8 +37,8 @@ import type { Middleware } from './context-types.js';
 import { NodeContexts } from './node-contexts.js';
 import type { ResponseStore } from './idempotency-key.js';
 import { InstanceDirectory } from './instance-directory.js';
-import { instanceKey } from './instance-row.js';
-import { LinkValues } from './link-values.js';
+import { toRowKey } from './instance-row.js';
+import { LinkCodecs } from './link-values.js';
 import type {
   ClientOptions,
   IncompatibleInstance,
@@ -99,7 +99,7 @@ export interface NodeRpcDeps {
    * For a client of a single RSocket server: returns the server's reason for closing the connection. @defaultValue
    * errors give none
    */
-  readonly findServerEnd?: CallingContext['findServerEnd'];
+  readonly findServerEnd?: CallingContext['findCloseReason'];
   /** Tags that every instance of this node has, beside its own. @defaultValue none */
   readonly tags?: Readonly<Record<string, string>>;
   /** Returns the heap limit of the process in bytes. A decoded value from an account may take only a fraction of it. */
@@ -147,11 +147,11 @@ export class NodeRpc implements RpcManager, Startable {
   readonly #clients: RpcClients;
   /** Set while `finish` waits. Called when the last served call ends. */
   #whenIdle: (() => void) | undefined;
-  /** Listener of `drain`, called whenever a served call ends, or `#lateHandlerCount` changes. */
+  /** Listener of `drain`, called whenever a served call ends, or `#lingeringHandlerCount` changes. */
   #onProgress: (() => void) | undefined;
   #unlisten: Unlisten[] = [];
   /** Number of handlers that still run although their call has ended, for example by its deadline. */
-  #lateHandlerCount = 0;
+  #lingeringHandlerCount = 0;
   #stopped = false;
 
   /** Passing `middleware`, even an empty list, enables context propagation. */
@@ -172,17 +172,17 @@ export class NodeRpc implements RpcManager, Startable {
     const origin = { node: links.self.name, exposeStacks: this.#options.exposeStacks };
     this.#serving = {
       clock,
-      turn,
+      cachedClock: turn,
       scope,
       interceptors: this.#options.serverInterceptors,
       deadlines,
-      active: new LiveList<ServedCall>(),
+      activeCalls: new LiveList<ServedCall>(),
       usage: deps.usage,
       inputWindow: this.#options.inputCredit,
-      dropped: (count) => metrics.itemsDropped.add(count),
-      ended: () => this.#callEnded(),
+      onItemsDropped: (count) => metrics.itemsDropped.add(count),
+      onCallEnded: () => this.#callEnded(),
       countLate: (change) => {
-        this.#lateHandlerCount += change;
+        this.#lingeringHandlerCount += change;
         this.#onProgress?.();
       },
       oneWayFailed: ({ service, name: method }, error) => {
@@ -192,13 +192,16 @@ export class NodeRpc implements RpcManager, Startable {
           ...thrownToFields(error),
         });
       },
-      threw: ({ service, name: method }, error) => logHandlerBug(logger, { service, method }, error),
+      onHandlerError: ({ service, name: method }, error) => logHandlerBug(logger, { service, method }, error),
     };
     const { foreignCodecs, accounts, forwardsClients } = deps;
-    const values = new LinkValues(codec, deps.readHeapLimit);
+    const values = new LinkCodecs(codec, deps.readHeapLimit);
     const forward: RpcServerDeps['findForwarder'] = (route) => findForwarder(this.#clients, route, deps.usage);
     const forClients = { foreignCodecs, accounts, forwardsClients, findForwarder: forward };
-    this.#server = new RpcServer({ links, codec, values, shared: this.#serving, origin, ...forClients }, this.#options);
+    this.#server = new RpcServer(
+      { links, codec, linkCodecs: values, shared: this.#serving, origin, ...forClients },
+      this.#options,
+    );
     this.#calling = {
       clock,
       turn,
@@ -210,7 +213,7 @@ export class NodeRpc implements RpcManager, Startable {
       routes: deps.routes ?? new LinkRoutes(),
       active: new LiveList<ActiveCall>(),
       counters: metrics.calls,
-      findServerEnd: deps.findServerEnd,
+      findCloseReason: deps.findServerEnd,
       origin,
     };
     this.#clients = new RpcClients(
@@ -222,7 +225,7 @@ export class NodeRpc implements RpcManager, Startable {
   /** Numbers of unfinished calls that this node has made and is serving. */
   get inFlight(): { readonly made: number; readonly served: number } {
     const made = this.#calling.active.all().reduce((count, entry) => count + entry.callCount, 0);
-    return { made, served: this.#serving.active.size };
+    return { made, served: this.#serving.activeCalls.size };
   }
 
   start(): Promise<void> {
@@ -336,7 +339,7 @@ export class NodeRpc implements RpcManager, Startable {
   }
 
   /** Sets the store of responses, so that this node accepts calls with an idempotency key. */
-  keepAnswers(responseStore: ResponseStore): void {
+  setResponseStore(responseStore: ResponseStore): void {
     this.#serving.responseStore = responseStore;
   }
 
@@ -379,14 +382,14 @@ export class NodeRpc implements RpcManager, Startable {
     this.#onProgress = onProgress;
     return {
       withdraw: (timeoutMs) => this.#withdrawFromPeers(timeoutMs),
-      countLate: () => this.#lateHandlerCount,
-      list: () => this.#serving.active.all().filter(({ service }) => !isSystemService(service)),
+      countLate: () => this.#lingeringHandlerCount,
+      list: () => this.#serving.activeCalls.all().filter(({ service }) => !isSystemService(service)),
     };
   }
 
   withdraw(timeoutMs: number): Promise<boolean> {
     for (const registration of this.#registrations.keys()) this.#directory.remove(registration);
-    return waitFor(this.#deps.clock, timeoutMs, (done) => this.#directory.whenKnown(done));
+    return waitFor(this.#deps.clock, timeoutMs, (done) => this.#directory.whenReplicated(done));
   }
 
   refuse(): void {
@@ -394,7 +397,7 @@ export class NodeRpc implements RpcManager, Startable {
   }
 
   async finish(drainMs: number): Promise<boolean> {
-    if (this.#serving.active.size === 0) return true;
+    if (this.#serving.activeCalls.size === 0) return true;
     const isIdle = await waitFor(this.#deps.clock, drainMs, (done) => void (this.#whenIdle = done));
     this.#whenIdle = undefined;
     if (!isIdle) this.#endServedCalls('the node stopped before the handler ended');
@@ -424,10 +427,10 @@ export class NodeRpc implements RpcManager, Startable {
     );
     // Remove only the table rows. The instances stay in the local directory, because running handlers may call them,
     // and the other nodes may be stopping too.
-    for (const { contract, id } of programRegistrations) this.#table.remove(instanceKey(contract.name, id));
+    for (const { contract, id } of programRegistrations) this.#table.remove(toRowKey(contract.name, id));
     this.#clients.leave();
     if (programRegistrations.length > 0) {
-      await waitFor(this.#deps.clock, timeoutMs, (done) => this.#directory.whenKnown(done));
+      await waitFor(this.#deps.clock, timeoutMs, (done) => this.#directory.whenReplicated(done));
     }
     this.#server.beginDrain();
   }
@@ -440,12 +443,12 @@ export class NodeRpc implements RpcManager, Startable {
 
   /** Fails all calls that this node is serving. */
   #endServedCalls(why: string): void {
-    for (const call of this.#serving.active.all()) call.refuse(new ClusterError('link-lost', why));
+    for (const call of this.#serving.activeCalls.all()) call.refuse(new ClusterError('link-lost', why));
   }
 
   #callEnded(): void {
     this.#onProgress?.();
-    if (this.#whenIdle !== undefined && this.#serving.active.size === 0) this.#whenIdle();
+    if (this.#whenIdle !== undefined && this.#serving.activeCalls.size === 0) this.#whenIdle();
   }
 }
 
@@ -467,5 +470,5 @@ function withContexts(
 
 /** Says whether a client of the contract can call at least some methods of an instance. */
 function isUsable({ description }: ServiceContract, instance: ServiceInstance): boolean {
-  return findMismatch(description, instance.service)?.isComplete !== true;
+  return findMismatch(description, instance.service)?.affectsAllMethods !== true;
 }

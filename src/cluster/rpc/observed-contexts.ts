@@ -8,7 +8,7 @@ import type { Logger } from '../../base/logger.js';
 import { captureContext, runOutside } from '../../io/nodejs/async-context.js';
 import type { CallScope } from './call-scope.js';
 import { emptyStringMap, type StringMap } from './context-meta.js';
-import { captureEntry, emitIn, type EnterContext } from './emit-in.js';
+import { captureContextRunner, emitIn, type EnterContext } from './emit-in.js';
 import { guardPipeline, guardUpstream, type PipelineContexts } from './guard-pipeline.js';
 import { OpenContext } from './open-context.js';
 
@@ -55,19 +55,23 @@ export class ObservedContexts {
    * one event in the context of another.
    */
   guard<Event extends object>(events: Observable<Event>): Observable<Event> {
-    const empty = new OpenContext(emptyStringMap, []);
-    this.#pipelineRoots.add(empty);
-    const emptyAsyncContext = runOutside(() => this.#scope.runIn(empty, captureContext));
+    const emptyContext = new OpenContext(emptyStringMap, []);
+    this.#pipelineRoots.add(emptyContext);
+    const emptyAsyncContext = runOutside(() => this.#scope.runIn(emptyContext, captureContext));
     // Run in a fresh copy of the async context, so that a callback's `AsyncLocalStorage.enterWith` does not affect the
     // next value.
-    const leave: EnterContext = (work) => emptyAsyncContext.runInAsyncScope(captureContext).runInAsyncScope(work);
-    const contexts: PipelineContexts = { enterEmptyContext: leave, createCheck: () => this.#createCheck(empty) };
+    const enterEmptyContext: EnterContext = (work) =>
+      emptyAsyncContext.runInAsyncScope(captureContext).runInAsyncScope(work);
+    const contexts: PipelineContexts = {
+      enterEmptyContext: enterEmptyContext,
+      createCheck: () => this.#createCheck(emptyContext),
+    };
     const recordedEvents = new Observable<Event>((subscriber) =>
       events.subscribe(
-        emitIn(subscriber, leave, (event) => {
-          if (this.#hasMeta) this.#contextsWithLostMeta.add(empty);
-          this.#pipelineRoots.add(this.#scope.context?.root ?? empty);
-          this.#events.set(event, { meta: this.#meta, enter: captureEntry(), contexts });
+        emitIn(subscriber, enterEmptyContext, (event) => {
+          if (this.#hasCurrentMeta) this.#contextsWithLostMeta.add(emptyContext);
+          this.#pipelineRoots.add(this.#scope.context?.root ?? emptyContext);
+          this.#events.set(event, { meta: this.#currentMeta, enter: captureContextRunner(), contexts });
           subscriber.next(event);
         }),
       ),
@@ -112,21 +116,22 @@ export class ObservedContexts {
    * pipeline was subscribed on behalf of a request or an event. If the value is an observed event, it must also equal
    * that event's `meta`, because `scan` can re-emit an earlier event.
    */
-  #createCheck(empty: OpenContext): (value: unknown) => boolean {
+  #createCheck(emptyContext: OpenContext): (value: unknown) => boolean {
     const root = this.#scope.context?.root;
     const isNested = root !== undefined && this.#pipelineRoots.has(root);
-    const subscriberMeta = isNested || this.#hasMeta ? this.#meta : undefined;
-    if (this.#hasMeta) this.#contextsWithLostMeta.add(empty);
-    const fits = (meta: StringMap | undefined): boolean => meta === undefined || isDeepStrictEqual(meta, this.#meta);
+    const subscriberMeta = isNested || this.#hasCurrentMeta ? this.#currentMeta : undefined;
+    if (this.#hasCurrentMeta) this.#contextsWithLostMeta.add(emptyContext);
+    const fits = (meta: StringMap | undefined): boolean =>
+      meta === undefined || isDeepStrictEqual(meta, this.#currentMeta);
     return (value) => fits(subscriberMeta) && fits(this.#find(value)?.meta);
   }
 
-  get #meta(): StringMap {
+  get #currentMeta(): StringMap {
     return this.#scope.context?.meta ?? emptyStringMap;
   }
 
-  get #hasMeta(): boolean {
-    return Object.keys(this.#meta).length > 0;
+  get #hasCurrentMeta(): boolean {
+    return Object.keys(this.#currentMeta).length > 0;
   }
 
   #find(value: unknown): ObservedEvent | undefined {

@@ -23,14 +23,14 @@ export class OpenContext implements RequestContext {
   /** The outermost context. All contexts within one run of a handler share it. */
   readonly root: OpenContext;
   /** The nearest context that was created with `detached`, and so inherits no limits: this one, or one around it. */
-  readonly detachedAt: OpenContext | undefined;
+  readonly nearestDetached: OpenContext | undefined;
   #signal: AbortSignal | undefined;
 
   constructor(meta: StringMap, limits: readonly WorkLimit[], outer?: OpenContext, isDetached = false) {
     this.meta = meta;
     this.limits = limits;
     this.root = outer?.root ?? this;
-    this.detachedAt = isDetached ? this : outer?.detachedAt;
+    this.nearestDetached = isDetached ? this : outer?.nearestDetached;
   }
 
   get signal(): AbortSignal {

@@ -122,6 +122,6 @@ export interface ResolvedRpcOptions extends Resolved<typeof rpcFields> {
 
 /** Adds the defaults. Throws `invalid-options` for an impossible value. */
 export function resolveRpcOptions(options: RpcOptions): ResolvedRpcOptions {
-  const resolved = read(rpcFields, options, { of: 'rpc', path: ['rpc'] });
+  const resolved = read(rpcFields, options, { ownerName: 'rpc', path: ['rpc'] });
   return { exposeStacks: false, ...resolved, retry: { ...retryDefaults, ...resolved.retry } };
 }

@@ -51,12 +51,12 @@ export class TurnClock {
   }
 
   /**
-   * By how many milliseconds a deadline computed from the reading `at` may be too early. 0 if that is below
+   * By how many milliseconds a deadline computed from the reading `readingMs` may be too early. 0 if that is below
    * `staleMsMin`, or the reading is no longer in the ring.
    */
-  staleMs(at: number): number {
+  staleMs(readingMs: number): number {
     // Callers may compute the reading back from a deadline, so allow for floating-point rounding.
-    const index = this.#staleReadings.findIndex((reading) => Math.abs(reading - at) < 0.001);
+    const index = this.#staleReadings.findIndex((reading) => Math.abs(reading - readingMs) < 0.001);
     return this.#staleByMs[index] ?? 0;
   }
 

@@ -61,12 +61,12 @@ export class SharedTables implements Tables, Startable {
     this.#deps = deps;
     this.#machine = new TableMachine(options.limits ?? tableLimits);
     this.#effects = {
-      sendRows: (link, message) => this.#channels.get(link)?.rows?.next(emptyBytes, message),
-      sendResponse: (link, message) => this.#channels.get(link)?.answers?.next(emptyBytes, message),
+      sendRows: (link, message) => this.#channels.get(link)?.outgoing?.next(emptyBytes, message),
+      sendResponse: (link, message) => this.#channels.get(link)?.incoming?.next(emptyBytes, message),
       changed: (table, change) => this.#openTables.get(table)?.listeners.tell(change),
-      heldMoved: () => this.#checkWaitersLater(),
-      wake: () => this.#pumpLater(),
-      broken: (link) => this.#closeMalformed(link),
+      acknowledgementsChanged: () => this.#checkWaitersLater(),
+      schedulePump: () => this.#pumpLater(),
+      closeLink: (link) => this.#closeMalformed(link),
     };
   }
 
@@ -91,7 +91,7 @@ export class SharedTables implements Tables, Startable {
       membership.listen((event) => this.#memberChanged(event)),
     ];
     for (const member of membership.members()) {
-      if (member.name !== links.self.name) this.#machine.memberSeen(member, this.#effects);
+      if (member.name !== links.self.name) this.#machine.memberJoined(member, this.#effects);
     }
     for (const [name, opened] of this.#openTables) opened.detach ??= this.#attachDigest(name);
     for (const link of links.links()) this.#linkUp(link);
@@ -106,8 +106,8 @@ export class SharedTables implements Tables, Startable {
       opened.detach = undefined;
     }
     for (const channels of this.#channels.values()) {
-      channels.rows?.complete();
-      channels.answers?.complete();
+      channels.outgoing?.complete();
+      channels.incoming?.complete();
     }
     this.#channels.clear();
     this.#waiters.clear();
@@ -148,7 +148,7 @@ export class SharedTables implements Tables, Startable {
   #memberChanged(event: MemberEvent): void {
     if (event.member.name === this.#deps.links.self.name) return;
     if (event.kind === 'left' || event.kind === 'failed') this.#machine.memberGone(event.member, this.#effects);
-    else if (event.kind === 'joined') this.#machine.memberSeen(event.member, this.#effects);
+    else if (event.kind === 'joined') this.#machine.memberJoined(event.member, this.#effects);
   }
 
   /** Sets up the channels of a link, once. Returns `undefined` if the link is down, or does not lead to a member. */
@@ -156,7 +156,7 @@ export class SharedTables implements Tables, Startable {
     if (link.peer.role !== 'peer' || !link.up) return undefined;
     const existing = this.#channels.get(link.id);
     if (existing !== undefined) return existing;
-    const channels: Channels = { link, rows: undefined, answers: undefined };
+    const channels: Channels = { link, outgoing: undefined, incoming: undefined };
     this.#channels.set(link.id, channels);
     this.#machine.linkUp(link.id, link.peer, this.#effects);
     this.#openRows(channels);
@@ -176,16 +176,16 @@ export class SharedTables implements Tables, Startable {
     const sink = {
       onNext: (payload: PayloadView): void => {
         this.#machine.receiveResponse(link.id, toReader(payload), this.#effects);
-        refill.recordMessage(channels.rows);
+        refill.recordMessage(channels.outgoing);
       },
       onComplete: (): void => undefined,
       onFail: (): void => {
-        channels.rows = undefined;
+        channels.outgoing = undefined;
         this.#reopenLater(channels);
       },
       onCredit: (): void => this.#pumpLater(),
       onCancel: (): void => {
-        channels.rows = undefined;
+        channels.outgoing = undefined;
         this.#reopenLater(channels);
       },
     };
@@ -195,7 +195,7 @@ export class SharedTables implements Tables, Startable {
     );
     // `open` returns a string, the reason, if it fails. A full link is tried again.
     if (stream === 'full') this.#reopenLater(channels);
-    channels.rows = typeof stream === 'string' ? undefined : stream;
+    channels.outgoing = typeof stream === 'string' ? undefined : stream;
   }
 
   /**
@@ -215,7 +215,7 @@ export class SharedTables implements Tables, Startable {
       stream.fail(streamErrorCodes.rejected, emptyBytes);
       return ignoringSink;
     }
-    channels.answers = stream;
+    channels.incoming = stream;
     const { id } = stream.link;
     const refill = new CreditRefill();
     stream.request(creditWindow);
@@ -237,9 +237,9 @@ export class SharedTables implements Tables, Startable {
     this.#isPumpScheduled = true;
     this.#deps.clock.afterTurn(() => {
       this.#isPumpScheduled = false;
-      for (const { link, rows, answers } of this.#channels.values()) {
-        const credit = { rows: rows?.credit ?? 0, answers: answers?.credit ?? 0 };
-        if (credit.rows > 0 || credit.answers > 0) this.#machine.pump(link.id, credit, this.#effects);
+      for (const { link, outgoing: rows, incoming: answers } of this.#channels.values()) {
+        const credit = { rows: rows?.credit ?? 0, responses: answers?.credit ?? 0 };
+        if (credit.rows > 0 || credit.responses > 0) this.#machine.pump(link.id, credit, this.#effects);
       }
       this.#updateMetrics();
     });
@@ -291,9 +291,9 @@ interface OpenTable {
 interface Channels {
   readonly link: Link;
   /** Channel opened by this node: sends its rows and receives the peer's responses. */
-  rows: Stream | undefined;
+  outgoing: Stream | undefined;
   /** Channel opened by the peer: receives its rows and sends this node's responses. */
-  answers: Stream | undefined;
+  incoming: Stream | undefined;
 }
 
 interface Waiter {

@@ -26,7 +26,7 @@ export async function beginOidc({ oidc }: GuardParts): Promise<PlainResponse> {
 
 /** Handles the redirect back from the provider, and opens a session for the browser. */
 export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promise<PlainResponse> {
-  const { oidc, guesses, cookies, audit, logger } = parts;
+  const { oidc, failedLoginLimit: guesses, cookies, audit, logger } = parts;
   if (oidc === undefined) return refusal(404, noProvider);
   const cookie = /(?:^|; *)scalebus-oidc=([\w-]+)\.([\w-]+)\.([\w-]+)/.exec(readHeader(request, 'cookie') ?? '');
   if (cookie === null) {
@@ -36,14 +36,14 @@ export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promi
   const provider = await oidc.provider();
   // Exchange the authorization code for the user's claims, unless this client has failed to log in too often.
   const claims = await guesses.guard(
-    { way: 'console', remote: request.from, account: oidc.nameOf() },
+    { way: 'console', remote: request.from, account: oidc.rateLimitNameOf() },
     () =>
       provider.finish(request.query, { state, nonce, verifier }).catch((error: unknown) => {
         logger.warn('a login at the OIDC provider has failed', { error: errorText(error), from: request.from });
         return undefined;
       }),
     {
-      isRight: (found) => found !== undefined,
+      isSecretCorrect: (found) => found !== undefined,
       held: () => {
         throw new ClusterError('overloaded', 'too many failed logins: wait a minute');
       },

@@ -78,7 +78,7 @@ export class OidcLogin {
   }
 
   /** Returns the account name under which failed attempts are counted. All OIDC users share it. */
-  nameOf(): string {
+  rateLimitNameOf(): string {
     return 'user of the provider';
   }
 

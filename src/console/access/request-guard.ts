@@ -33,7 +33,7 @@ export interface GuardParts {
   readonly oidc: OidcLogin | undefined;
   readonly logger: Logger;
   readonly audit: AuditLog;
-  readonly guesses: GuessLimit;
+  readonly failedLoginLimit: GuessLimit;
   readonly authenticate: ConsoleAuthenticate | undefined;
   /**
    * Interval at which the user of an open connection is verified again, if a hook of the application has authenticated
@@ -50,7 +50,7 @@ export interface GuardParts {
  * the application has authenticated it: `authenticate`, or a login function that checks passwords. Neither `hook` nor
  * `cookie` is set for tokens, or for Basic credentials that are checked against a stored hash.
  */
-interface LoginSource {
+interface LoginDetails {
   readonly source?: 'hook' | 'cookie';
   /** Checks whether the login has ended, using only this node's state. */
   readonly hasEnded?: (() => boolean) | undefined;
@@ -64,17 +64,17 @@ const loginTimeoutMs = 10_000;
 /**
  * Authenticates the HTTP requests and WebSocket connections of the console.
  *
- * `checkSource` first rejects cross-site requests and, if no login is configured, other machines. `findCaller` then
+ * `checkOrigin` first rejects cross-site requests and, if no login is configured, other machines. `findCaller` then
  * tries the `authenticate` hook, and otherwise uses a bearer token (API or OIDC), Basic credentials or the session
  * cookie, in that order. Failed passwords and tokens are rate-limited.
  *
  * An open connection must not outlive its login. The guard therefore remembers how each caller has logged in, and
- * `follow` triggers a new check after a revocation, an expiry or a logout, and periodically for hooks. A connection
+ * `watchLogin` triggers a new check after a revocation, an expiry or a logout, and periodically for hooks. A connection
  * never changes its identity.
  */
 export class RequestGuard {
   readonly #parts: GuardParts;
-  readonly #loginSources = new WeakMap<Caller, LoginSource>();
+  readonly #loginDetails = new WeakMap<Caller, LoginDetails>();
   /** True once the warning about a token without TLS has been logged. */
   #hasWarned = false;
 
@@ -87,7 +87,7 @@ export class RequestGuard {
    * response to send. Rejects with `overloaded` after too many wrong passwords or tokens.
    */
   async admit(request: ConsoleRequest): Promise<Caller | PlainResponse> {
-    const callerOrRefusal = this.checkSource(request) ?? (await this.findCaller(request)) ?? loginChallenge(request);
+    const callerOrRefusal = this.checkOrigin(request) ?? (await this.findCaller(request)) ?? loginChallenge(request);
     return (
       (callerOrRefusal instanceof Caller ? this.checkTenant(callerOrRefusal.account) : undefined) ?? callerOrRefusal
     );
@@ -103,7 +103,7 @@ export class RequestGuard {
   }
 
   /** Returns a 403 response for pages of unlisted origins and, if no login is configured, for other machines. */
-  checkSource(request: ConsoleRequest): PlainResponse | undefined {
+  checkOrigin(request: ConsoleRequest): PlainResponse | undefined {
     const isListed = findCorsOrigin(request, this.#parts.corsOrigins) !== undefined;
     const crossSiteError = isListed ? undefined : findCrossSiteError(request);
     if (crossSiteError !== undefined) return refusal(403, crossSiteError);
@@ -111,7 +111,7 @@ export class RequestGuard {
   }
 
   /**
-   * Authenticates a request that has passed `checkSource`.
+   * Authenticates a request that has passed `checkOrigin`.
    *
    * `currentCaller` is the current caller of an open connection. If this node knows that its login has ended, the method
    * returns `undefined` without a remote call or a password hash, and the old secret is not counted as a failed
@@ -120,7 +120,7 @@ export class RequestGuard {
    */
   async findCaller(request: ConsoleRequest, currentCaller?: Caller): Promise<Caller | undefined> {
     if (currentCaller !== undefined && this.#hasEnded(currentCaller)) return undefined;
-    const { user, ...loginSource } = await this.#findUser(request);
+    const { user, ...loginDetails } = await this.#findUser(request);
     if (user === undefined) return undefined;
     const caller = user instanceof Caller ? user : new Caller(user, this.#parts.access);
     if (!mayUseConsole(this.#parts.access, caller.account)) return undefined;
@@ -130,17 +130,17 @@ export class RequestGuard {
     ) {
       return undefined;
     }
-    this.#loginSources.set(caller, loginSource);
+    this.#loginDetails.set(caller, loginDetails);
     return caller;
   }
 
   /** Calls `check` whenever the login of an open connection may have ended. `check` MUST NOT reject. */
-  follow(request: ConsoleRequest, caller: Caller, check: () => Promise<unknown>): Unlisten {
+  watchLogin(request: ConsoleRequest, caller: Caller, check: () => Promise<unknown>): Unlisten {
     const { clock, cookies, recheckMs } = this.#parts;
-    const source = this.#loginSources.get(caller)?.source;
+    const loginMethod = this.#loginDetails.get(caller)?.source;
     const unlistens = [caller.onRevoked(() => void check()), caller.onExpired(clock, () => void check())];
-    if (source === 'cookie') unlistens.push(cookies.onEnd(request, () => void check()));
-    if (source === 'hook') {
+    if (loginMethod === 'cookie') unlistens.push(cookies.onEnd(request, () => void check()));
+    if (loginMethod === 'hook') {
       // A hook cannot announce a change, so it is polled, with at most one call in flight.
       let pendingCheck: Promise<unknown> | undefined;
       unlistens.push(
@@ -155,7 +155,7 @@ export class RequestGuard {
   #hasEnded(caller: Caller): boolean {
     if (!mayUseConsole(this.#parts.access, caller.account)) return true;
     if (this.checkTenant(caller.account) !== undefined) return true;
-    return (caller.token ?? this.#loginSources.get(caller))?.hasEnded?.() === true;
+    return (caller.token ?? this.#loginDetails.get(caller))?.hasEnded?.() === true;
   }
 
   /**
@@ -164,7 +164,7 @@ export class RequestGuard {
    * gives none, so that a stolen cookie cannot create anything that outlives it.
    */
   async confirmPassword(caller: Caller, password: string | undefined, from: string): Promise<boolean> {
-    if (password === undefined && this.#loginSources.get(caller)?.source !== 'cookie') return false;
+    if (password === undefined && this.#loginDetails.get(caller)?.source !== 'cookie') return false;
     if (password !== undefined && (await this.checkPassword(caller.name, password, from)) !== undefined) return true;
     throw new ClusterError('unauthorized', `the password of ${caller.name} is missing or wrong`);
   }
@@ -174,13 +174,13 @@ export class RequestGuard {
    * `overloaded` after too many wrong passwords.
    */
   async checkPassword(name: string, password: string, from: string): Promise<KnownUser | undefined> {
-    const { access, guesses, logins } = this.#parts;
+    const { access, failedLoginLimit: guesses, logins } = this.#parts;
     // Failed attempts are counted by address and account. After too many, the password is not even checked.
     const found = await guesses.guard(
       { way: 'console', remote: from, account: name },
       () => this.#withTimeout(logins.check(name, password)),
       {
-        isRight: (user) => user !== undefined,
+        isSecretCorrect: (user) => user !== undefined,
         held: () => {
           throw new ClusterError('overloaded', 'too many wrong passwords: wait a minute');
         },
@@ -191,7 +191,7 @@ export class RequestGuard {
 
   async #findUser(
     request: ConsoleRequest,
-  ): Promise<LoginSource & { readonly user?: ConsoleUser | Caller | undefined }> {
+  ): Promise<LoginDetails & { readonly user?: ConsoleUser | Caller | undefined }> {
     const { needsLogin, authenticate, cookies, oidc } = this.#parts;
     if (!needsLogin()) return { user: localUser };
     const { headers, from } = request;
@@ -206,20 +206,20 @@ export class RequestGuard {
     const verified = await this.checkPassword(credentials.name, credentials.password, from);
     // A user without a stored password hash was verified by the application's login function. Such a login can end
     // without notice, so it is polled like that of the `authenticate` hook.
-    return verified?.key === undefined
+    return verified?.credentialsHash === undefined
       ? { user: verified?.user, source: 'hook' }
       : { user: verified.user, hasEnded: verified.hasEnded };
   }
 
   #checkToken(token: string, request: ConsoleRequest): Promise<Caller | undefined> {
-    const { guesses, tokens, oidc } = this.#parts;
+    const { failedLoginLimit: guesses, tokens, oidc } = this.#parts;
     const verifier = isApiToken(token) ? tokens : (oidc ?? tokens);
     this.#warnOfClearText(request);
     return guesses.guard(
-      { way: 'console', remote: request.from, account: verifier.nameOf(token), secret: textToBytes(token) },
+      { way: 'console', remote: request.from, account: verifier.rateLimitNameOf(token), secret: textToBytes(token) },
       () => this.#withTimeout(verifier.check(token)),
       {
-        isRight: (caller) => caller !== undefined,
+        isSecretCorrect: (caller) => caller !== undefined,
         held: (isExpired) => {
           // Report an expired token as invalid even while throttled, so that its owner fetches a new one.
           if (isExpired) return undefined;

@@ -66,21 +66,21 @@ export class SessionCookies {
    * The sessions that this console has verified recently, by token. They are known to be real, so their logout is
    * broadcast without a lookup.
    */
-  readonly #verified = new BoundedMap<string, { readonly home: string; readonly user: string }>(10_000);
+  readonly #verifiedSessions = new BoundedMap<string, { readonly home: string; readonly user: string }>(10_000);
   readonly #unverifiedLogouts = new RateLimit(unverifiedPerSecond, unverifiedBurst);
   /** Logouts that are retried until the node that stores the session confirms them. */
-  readonly #pending: PendingRevocations;
+  readonly #pendingLogouts: PendingRevocations;
 
   constructor(parts: CookieParts) {
     const { node, clock, logger } = parts;
     this.#parts = parts;
-    const end = (token: string, home: string): Promise<unknown> =>
-      callWire(node.rpc, endSession, token, { node: home, timeoutMs: 1000 });
-    this.#pending = new PendingRevocations({ clock, logger, end, lifetimeMs: sessionMs });
+    const end = (token: string, storingNode: string): Promise<unknown> =>
+      callWire(node.rpc, endSession, token, { node: storingNode, timeoutMs: 1000 });
+    this.#pendingLogouts = new PendingRevocations({ clock, logger, end, lifetimeMs: sessionMs });
   }
 
   stop(): void {
-    this.#pending.stop();
+    this.#pendingLogouts.stop();
   }
 
   /** Opens a session on this node, and returns its `set-cookie` header. */
@@ -100,20 +100,20 @@ export class SessionCookies {
     const cookie = readCookie(request);
     if (cookie === undefined) return undefined;
     const { token, home } = cookie;
-    const loggedOut = sessions.signalOf(token);
+    const logoutSignal = sessions.signalOf(token);
     // The local record of a logout comes first, because the node that stores the session may have missed it.
-    const session = loggedOut.cancelled ? undefined : await this.#findSession(cookie);
+    const session = logoutSignal.cancelled ? undefined : await this.#findSession(cookie);
     // A session that was opened with a password is valid only while the account still has that password. A node that is
     // starting may not have loaded the account yet, so wait for it instead of rejecting the session.
     if (session?.user.account !== undefined && session.proof !== undefined) await logins.waitForUser(session.user.name);
-    if (session === undefined || loggedOut.cancelled) return undefined;
-    this.#verified.set(token, { home, user: session.user.name });
+    if (session === undefined || logoutSignal.cancelled) return undefined;
+    this.#verifiedSessions.set(token, { home, user: session.user.name });
     // Rebuilds the user from the session, or returns `undefined` if the login is no longer valid. Only OIDC sessions
     // have `groups`.
     const resume = (): CookieLogin['user'] | undefined =>
       session.groups === undefined ? logins.resume(session, token) : oidc?.resume(session, token);
     const user = resume();
-    return user && { user, hasEnded: () => loggedOut.cancelled || resume() === undefined };
+    return user && { user, hasEnded: () => logoutSignal.cancelled || resume() === undefined };
   }
 
   /** Calls `handle` after a logout at any node. */
@@ -129,9 +129,9 @@ export class SessionCookies {
     const header = toCookie(request, '', 0);
     const cookie = readCookie(request);
     if (cookie === undefined) return { header, user: undefined };
-    const verified = this.#verified.get(cookie.token);
+    const verified = this.#verifiedSessions.get(cookie.token);
     if (verified?.home !== cookie.home) return { header, ...(await this.#endUnverified(cookie)) };
-    this.#verified.delete(cookie.token);
+    this.#verifiedSessions.delete(cookie.token);
     return { header, user: verified.user, failure: await this.#endEverywhere(cookie) };
   }
 
@@ -168,7 +168,7 @@ export class SessionCookies {
   async #endEverywhere({ token, home }: Cookie): Promise<ClusterError | undefined> {
     const { answers } = await callEachNode(this.#parts.node.rpc, endSession, token, { timeoutMs: 1000 });
     if (answers.some(({ node }) => node === home)) return undefined;
-    this.#pending.add(token, home);
+    this.#pendingLogouts.add(token, home);
     const message = `node ${home} keeps the session and does not respond. The other nodes refuse the session, and it ends there when that node is back`;
     return new ClusterError('unavailable', message);
   }

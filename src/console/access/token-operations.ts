@@ -1,7 +1,7 @@
 import { duration, fields, secret, text } from '../../config/kinds.js';
 import { optional, required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
-import type { OwnRequest } from '../own-request.js';
+import type { ConsoleOperationRequest } from '../own-request.js';
 import { type Caller, tokenActions } from '../../node/logins/caller.js';
 import { type StoredToken, tokenPermissions } from '../../node/logins/stored-token.js';
 
@@ -23,7 +23,7 @@ export const tokenOperations = [
         'what it is for',
         text({ pattern: /^[\w .@-]{1,100}$/, expected: 'up to 100 letters, digits and ._@-' }),
       ),
-      lifeMs: optional('time until it expires, up to 366d', duration({ defaultValue: '30d', max: 366 * dayMs })),
+      lifetimeMs: optional('time until it expires, up to 366d', duration({ defaultValue: '30d', max: 366 * dayMs })),
       rights: optional('as in a role; all permissions of its creator by default', tokenPermissions),
       password: optional(
         'your password; without it, a token makes one that ends with it, and a page makes none',
@@ -34,7 +34,7 @@ export const tokenOperations = [
     right: 'every-login',
     tenants: 'by-view',
     audit: ['label'],
-    answer: async ({ password, ...requested }, { tokens, caller, confirmPassword }: OwnRequest) => {
+    handleHttp: async ({ password, ...requested }, { tokens, caller, confirmPassword }: ConsoleOperationRequest) => {
       const created = await tokens.create(caller, requested, await confirmPassword(password));
       const missingRights = listMissingPermissions(caller, created.rights);
       return { ...created, ...(missingRights.length > 0 && { missingRights }) };
@@ -46,7 +46,7 @@ export const tokenOperations = [
     http: 'GET /api/tokens',
     right: 'every-login',
     tenants: 'by-view',
-    answer: (_input, { tokens, caller }: OwnRequest) => tokens.list(caller),
+    handleHttp: (_input, { tokens, caller }: ConsoleOperationRequest) => tokens.list(caller),
     commands: ['token ls'],
   }),
   defineOperation({
@@ -58,7 +58,7 @@ export const tokenOperations = [
     right: 'every-login',
     tenants: 'by-view',
     audit: ['id'],
-    answer: ({ id }, { tokens, caller }: OwnRequest) => tokens.revoke(caller, id),
+    handleHttp: ({ id }, { tokens, caller }: ConsoleOperationRequest) => tokens.revoke(caller, id),
     commands: ['token revoke', 'logout'],
   }),
 ];

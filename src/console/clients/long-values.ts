@@ -5,7 +5,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import { ClusterError, readField } from '../../base/errors.js';
-import { toLiveBytes } from '../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../base/heap-bytes.js';
 import { toJson } from '../../base/plain-json.js';
 import { textToBytes } from '../../base/text.js';
 import { type Sliced, SliceQueue } from '../../base/time/slices.js';
@@ -22,9 +22,9 @@ import { ShortEventCache } from './short-event-cache.js';
  * Number of long values that may be in serialization at the same time, regardless of their size. Each can take an
  * eighth of the heap.
  */
-const valuesMax = 2;
+const unmeteredValuesMax = 2;
 /**
- * Heap budget shared by all values beyond `valuesMax`. There is no backpressure to the publisher here, so values that
+ * Heap budget shared by all values beyond `unmeteredValuesMax`. There is no backpressure to the publisher here, so values that
  * exceed it are dropped.
  */
 const extraBytesMax = 8_388_608;
@@ -63,10 +63,10 @@ function* joinMessage(json: Uint8Array, [before, after]: JsonAffixes, hasCapacit
 interface Serialization {
   readonly event: BusEvent;
   readonly json: Promise<Uint8Array>;
-  /** Bytes counted against `extraBytesMax`, or 0 for a value within `valuesMax`. */
+  /** Bytes counted against `extraBytesMax`, or 0 for a value within `unmeteredValuesMax`. */
   readonly bytes: number;
   /** The subscriptions that have requested this value. */
-  readonly readers: Set<object>;
+  readonly subscriptions: Set<object>;
   /** Number of messages that still need `json`. */
   waitingCount: number;
   hasBegun: boolean;
@@ -78,9 +78,9 @@ interface Serialization {
  */
 export class LongValues {
   /** The JSON of values that were serialized synchronously. */
-  readonly written: ValueJsonCache = new ValueJsonCache();
+  readonly jsonCache: ValueJsonCache = new ValueJsonCache();
   /** The complete message of the latest short event. */
-  readonly short: ShortEventCache = new ShortEventCache();
+  readonly shortEventCache: ShortEventCache = new ShortEventCache();
   readonly #queue: SliceQueue;
   readonly #serializations: Serialization[] = [];
   #extraBytes = 0;
@@ -92,7 +92,7 @@ export class LongValues {
   }
 
   /**
-   * Returns a promise of the complete message for one subscription. `reader` is any object that identifies the
+   * Returns a promise of the complete message for one subscription. `subscription` is any object that identifies the
    * subscription, and `id` is the client's id for it. Each message is a copy of the JSON, and one is assembled per turn
    * of the event loop. The promise rejects if `hasCapacity` then reports that the client's send queue is too long.
    *
@@ -101,15 +101,15 @@ export class LongValues {
    */
   write(
     event: BusEvent,
-    reader: object,
+    subscription: object,
     id: number,
     hasCapacity: () => boolean,
   ): Promise<Uint8Array> | typeof noCapacity | undefined {
     const { value } = event;
     const isLong = typeof value === 'string' ? value.length > longStringLength : findDecodedSize(value) !== undefined;
-    const serialization = isLong ? (this.#findSerialization(event, reader) ?? this.#begin(event)) : undefined;
+    const serialization = isLong ? (this.#findSerialization(event, subscription) ?? this.#begin(event)) : undefined;
     if (serialization === undefined || serialization === noCapacity) return serialization;
-    return this.#buildMessage(serialization, reader, toEventAffixes(id, event), hasCapacity);
+    return this.#buildMessage(serialization, subscription, toEventAffixes(id, event), hasCapacity);
   }
 
   /**
@@ -117,21 +117,25 @@ export class LongValues {
    * publish it again, and a serialization that has already begun would miss that change. So it is shared only if this
    * still appears to be the same event: the topic is equal, and this subscription has not used it yet.
    */
-  #findSerialization({ topic, value }: BusEvent, reader: object): Serialization | undefined {
+  #findSerialization({ topic, value }: BusEvent, subscription: object): Serialization | undefined {
     const serialization = this.#serializations.findLast(({ event }) => event.value === value);
     if (serialization?.hasBegun !== true || typeof value === 'string') return serialization;
-    return serialization.event.topic === topic && !serialization.readers.has(reader) ? serialization : undefined;
+    return serialization.event.topic === topic && !serialization.subscriptions.has(subscription)
+      ? serialization
+      : undefined;
   }
 
   /** Starts a serialization. Returns `undefined` if the value turns out to be quick to serialize synchronously. */
   #begin(event: BusEvent): Serialization | typeof noCapacity | undefined {
     const { value } = event;
     const isObject = typeof value === 'object' && value !== null;
-    if (isObject && this.#serializations.length >= valuesMax && this.#oversizedValues.has(value)) return noCapacity;
+    if (isObject && this.#serializations.length >= unmeteredValuesMax && this.#oversizedValues.has(value)) {
+      return noCapacity;
+    }
     if (findShortJson(value) !== undefined) return undefined;
     const capacity = extraBytesMax - this.#extraBytes;
-    // `toLiveBytes` estimates the heap size, including byte arrays, and stops counting soon after `capacity`.
-    const bytes = this.#serializations.length < valuesMax ? 0 : toLiveBytes(value, capacity, true);
+    // `estimateMutableBytes` estimates the heap size, including byte arrays, and stops counting soon after `capacity`.
+    const bytes = this.#serializations.length < unmeteredValuesMax ? 0 : estimateMutableBytes(value, capacity, true);
     if (bytes > capacity) {
       if (isObject) this.#oversizedValues.add(value);
       return noCapacity;
@@ -141,7 +145,14 @@ export class LongValues {
       return yield* toJsonBytesInSlices(value);
     }
     const json = this.#queue.run(write());
-    const serialization: Serialization = { event, json, bytes, readers: new Set(), waitingCount: 0, hasBegun: false };
+    const serialization: Serialization = {
+      event,
+      json,
+      bytes,
+      subscriptions: new Set(),
+      waitingCount: 0,
+      hasBegun: false,
+    };
     this.#extraBytes += bytes;
     this.#serializations.push(serialization);
     return serialization;
@@ -153,7 +164,7 @@ export class LongValues {
     affixes: JsonAffixes,
     hasCapacity: () => boolean,
   ): Promise<Uint8Array> {
-    serialization.readers.add(reader);
+    serialization.subscriptions.add(reader);
     serialization.waitingCount += 1;
     try {
       const json = await serialization.json;

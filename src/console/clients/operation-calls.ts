@@ -31,19 +31,19 @@ export function findOperationCall(
 ): AllowedCall | undefined {
   // Find the operation that this RPC method implements.
   const operation = operations.find(({ wire }) => wire?.service.name === service && wire.name === method);
-  const wire = operation?.wire;
-  if (operation?.relay === undefined || wire?.service.browserMethods?.includes(method) !== true) return undefined;
+  const rpcMethod = operation?.wire;
+  if (operation?.relay === undefined || rpcMethod?.service.browserMethods?.includes(method) !== true) return undefined;
   // A user may be restricted to some devices. The output is filtered by the restriction that applied at the start of
   // the call, so the call must end if an administrator changes it.
-  const scope = String(caller.deviceScope);
+  const initialDeviceScope = String(caller.deviceScope);
   const check = (currentCaller: Caller): void => {
-    operation.admit({}, currentCaller);
-    if (String(currentCaller.deviceScope) === scope) return;
+    operation.checkAccess({}, currentCaller);
+    if (String(currentCaller.deviceScope) === initialDeviceScope) return;
     throw new ClusterError('unauthorized', 'the devices permission has changed: try again');
   };
   check(caller);
   const node = caller.tenant === undefined ? consoleNode : toTenantNode(consoleNode, caller.tenant, operations);
-  const isStream = wire.method.kind === 'stream';
+  const isStream = rpcMethod.method.kind === 'stream';
   const run = (invokeOptions: InvokeOptions, expectsStream: boolean): unknown => {
     if (expectsStream !== isStream) {
       throw new ClusterError('invalid-options', `${method} is ${isStream ? 'a' : 'no'} stream`, { ran: false });
@@ -60,10 +60,12 @@ export function findOperationCall(
       api: () => {
         throw needsKey(`${service}/${method}`);
       },
-      invoke: (other, value, defaults) => callWire(node.rpc, other, value, { ...defaults, ...invokeOptions }),
-      call: (value) => callWire(node.rpc, wire, value, invokeOptions),
+      invoke: (otherRpcMethod, value, defaults) =>
+        callWire(node.rpc, otherRpcMethod, value, { ...defaults, ...invokeOptions }),
+      call: (value) => callWire(node.rpc, rpcMethod, value, invokeOptions),
       // The header lets the other node also count the items against this user.
-      items: (value) => follow(node.rpc, wire, value, { ...invokeOptions, headers: { 'scalebus-user': caller.name } }),
+      items: (value) =>
+        follow(node.rpc, rpcMethod, value, { ...invokeOptions, headers: { 'scalebus-user': caller.name } }),
     });
   };
   return {

@@ -20,7 +20,7 @@ import { countExpansions, type SessionParts, SocketSession } from './socket-sess
 import { heapCosts } from '../../cluster/access/machine/quotas.js';
 import { tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { Holding, Usage } from '../../cluster/access/usage.js';
-import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
+import { SendBufferAccount, type SendBufferLimit } from '../../io/transport/unread-bytes.js';
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 
 /** The part of a WebSocket that a connection uses. */
@@ -37,25 +37,25 @@ export interface ClientSocket {
 /** Dependencies that all connections share. */
 export interface ConnectionParts extends Pick<
   SessionParts,
-  'node' | 'operations' | 'audit' | 'dropped' | 'streamItems'
+  'node' | 'operations' | 'audit' | 'droppedCounter' | 'streamItemBudget'
 > {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly usage: Usage;
-  readonly unread: UnreadBytes;
+  readonly unsentBytes: SendBufferLimit;
   readonly longMessages: LongMessages;
   /**
    * Limits the bytes of first (login) messages that are processed per turn of the event loop. Hundreds can arrive in
    * one turn.
    */
-  readonly firstMessages: TurnBudget;
+  readonly loginBudget: TurnBudget;
   /**
    * Limits how many subscription patterns are processed per turn of the event loop. A pattern with alternatives expands
    * to one pattern for each combination, so a short message can be expensive, and hundreds of them can arrive in one
    * turn.
    */
-  readonly expansions: TurnBudget;
-  readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource' | 'checkTenant' | 'follow'>;
+  readonly patternBudget: TurnBudget;
+  readonly guard: Pick<RequestGuard, 'findCaller' | 'checkOrigin' | 'checkTenant' | 'watchLogin'>;
 }
 
 /** Deadline for the first message, and the interval of pings and login checks. */
@@ -69,14 +69,14 @@ const firstMessageCost = 2000;
 /** Unsent bytes above which events are dropped and streams are paused. */
 const fullBytes = 1024 * 1024;
 /** Replaces `fullBytes` while the node's clients together have much unsent data. */
-const crowdedFullBytes = 65_536;
+const fullBytesUnderPressure = 65_536;
 /** Heap bytes that a socket uses for each queued message, however short. */
-const queuedCost = 512;
+const queuedMessageHeapBytes = 512;
 /**
  * Unsent bytes above which the client is disconnected. Responses are never dropped, so this bounds a client that does
  * not read them.
  */
-const waitingBytesMax = 16 * 1024 * 1024;
+const unsentBytesMax = 16 * 1024 * 1024;
 
 /**
  * The connection of one WebSocket client of the console: its login, heartbeat and flow control. `SocketListener` feeds
@@ -92,7 +92,7 @@ const waitingBytesMax = 16 * 1024 * 1024;
  * still handled.
  *
  * Output is bounded. Above `fullBytes`, events are dropped and streams pause until half of that has drained. Above
- * `waitingBytesMax`, the socket is terminated.
+ * `unsentBytesMax`, the socket is terminated.
  */
 export class SocketConnection {
   readonly #parts: ConnectionParts;
@@ -100,7 +100,7 @@ export class SocketConnection {
   /** Called once the login has succeeded, so that the listener stops counting the connection as unauthenticated. */
   readonly #onAdmitted: () => void;
   /** Counts this connection's unsent bytes against the limit of the node, which may terminate the socket. */
-  readonly #unsentBytesTracker: SlowReader;
+  readonly #unsentBytesTracker: SendBufferAccount;
   readonly #outbox: SocketOutbox;
   /** The upgrade request. The credentials of the `hello` message are added to it for all login checks. */
   #request: ConsoleRequest;
@@ -127,7 +127,7 @@ export class SocketConnection {
    * Messages that wait until their tenant gets processing time again. They come after those of `#deferredCount`. The
    * socket is paused while there are any.
    */
-  readonly #throttled: Uint8Array[] = [];
+  readonly #throttledMessages: Uint8Array[] = [];
   /** True once the socket has closed. Messages that were already received may still be queued. */
   #isClosed = false;
   /** True once the socket is closed or terminated, so that nothing can be sent. */
@@ -139,13 +139,13 @@ export class SocketConnection {
     this.#socket = socket;
     this.#request = request;
     this.#onAdmitted = onAdmitted;
-    this.#unsentBytesTracker = new SlowReader(parts.unread, () => this.#terminate());
+    this.#unsentBytesTracker = new SendBufferAccount(parts.unsentBytes, () => this.#terminate());
     this.#outbox = new SocketOutbox(findWriteTimeSlice(parts.clock), {
       write: (text) => {
         const isBehind = socket.bufferedAmount > 0;
         if (isBehind) this.#countQueued(1);
         socket.send(text, asText, isBehind ? this.#onQueuedWritten : this.#onWritten);
-        this.countUnread();
+        this.updateUnsentBytes();
       },
       isBehind: () => socket.bufferedAmount > 0,
       waitingMax: () => this.#findFullBytes() / 2,
@@ -157,7 +157,7 @@ export class SocketConnection {
     if (this.#phase === 'ended') return;
     // Any message shows that the client is alive, as a pong does.
     this.onPong();
-    const { firstMessages } = this.#parts;
+    const { loginBudget: firstMessages } = this.#parts;
     const isFirst = !this.#hasReceivedMessage;
     const cost = firstMessageCost + Math.min(bytes.length, helloLengthMax);
     this.#hasReceivedMessage = true;
@@ -167,29 +167,33 @@ export class SocketConnection {
   }
 
   #readOrThrottle(bytes: Uint8Array): void {
-    if (this.#throttled.length === 0 && this.#chargeTenant()) return this.#read(bytes);
-    this.#throttled.push(bytes);
+    if (this.#throttledMessages.length === 0 && this.#chargeTenant()) return this.#read(bytes);
+    this.#throttledMessages.push(bytes);
     this.#socket.pause();
   }
 
   /**
    * Counts one message against the processing time of the caller's tenant. Returns false if the tenant has used up its
-   * time, and `#onTenantTurn` is then called when it may continue.
+   * time, and `#onTenantResumed` is then called when it may continue.
    */
   #chargeTenant(): boolean {
     const tenant = this.#caller?.tenant;
     if (tenant === undefined || this.#phase === 'ended') return true;
-    const turns = tenantTurnsOf(this.#parts.clock);
-    const isUsedUp = turns.mustWait(tenant);
-    if (isUsedUp) turns.wait(tenant, this.#onTenantTurn);
-    else turns.count(tenant, 1);
+    const tenantScheduler = tenantTurnsOf(this.#parts.clock);
+    const isUsedUp = tenantScheduler.mustWait(tenant);
+    if (isUsedUp) tenantScheduler.wait(tenant, this.#onTenantResumed);
+    else tenantScheduler.count(tenant, 1);
     return !isUsedUp;
   }
 
-  readonly #onTenantTurn = (): void => {
-    for (let next = this.#throttled[0]; next !== undefined && this.#chargeTenant(); next = this.#throttled[0]) {
+  readonly #onTenantResumed = (): void => {
+    for (
+      let next = this.#throttledMessages[0];
+      next !== undefined && this.#chargeTenant();
+      next = this.#throttledMessages[0]
+    ) {
       this.#read(next);
-      this.#throttled.shift();
+      this.#throttledMessages.shift();
     }
     this.#resumeIfDrained();
   };
@@ -206,7 +210,7 @@ export class SocketConnection {
       }
       const frame = finishNow(SocketFrame.read(text));
       if (this.#caller !== undefined && !this.#chargeExpansions(frame)) this.#defer(this.#caller, bytes);
-      else if (this.#session !== undefined) this.#session.take(frame);
+      else if (this.#session !== undefined) this.#session.handle(frame);
       else if (frame.type === 'hello' && this.#phase === 'new') {
         this.#phase = 'greeted';
         this.#request = withCredentials(this.#request, frame);
@@ -217,10 +221,10 @@ export class SocketConnection {
     }
   }
 
-  /** Counts the patterns of a subscription against the `expansions` budget. Returns false if it must be deferred. */
+  /** Counts the patterns of a subscription against the `patternBudget` budget. Returns false if it must be deferred. */
   #chargeExpansions(frame: SocketFrame): boolean {
     const count = countExpansions(frame);
-    return count === 0 || this.#parts.expansions.take(count);
+    return count === 0 || this.#parts.patternBudget.take(count);
   }
 
   #defer({ name }: Caller, bytes: Uint8Array): void {
@@ -234,14 +238,14 @@ export class SocketConnection {
   }
 
   /** Updates the count of unsent bytes. Call it after the socket has written something by itself, such as a pong. */
-  countUnread(): void {
-    this.#unsentBytesTracker.count(this.#countWaitingBytes() + this.#queuedCount * queuedCost);
+  updateUnsentBytes(): void {
+    this.#unsentBytesTracker.count(this.#countUnsentBytes() + this.#queuedCount * queuedMessageHeapBytes);
   }
 
   #countQueued(change: 1 | -1): void {
     this.#queuedCount += change;
     // The number of connections stays the same. Only their heap bytes change.
-    this.#quotaUsage?.add('connections', 0, change * queuedCost);
+    this.#quotaUsage?.add('connections', 0, change * queuedMessageHeapBytes);
   }
 
   /** Handles the close of the socket. Messages that were already received are still handled before the session ends. */
@@ -257,7 +261,7 @@ export class SocketConnection {
     try {
       const frame = this.#phase === 'ended' ? undefined : yield* SocketFrame.read(bytesToText(bytes));
       yield;
-      if (frame !== undefined && this.#phase !== 'ended') this.#session?.take(frame);
+      if (frame !== undefined && this.#phase !== 'ended') this.#session?.handle(frame);
     } catch (error) {
       this.end(error);
     }
@@ -266,7 +270,7 @@ export class SocketConnection {
   }
 
   #resumeIfDrained(): void {
-    if (this.#deferredCount + this.#throttled.length > 0) return;
+    if (this.#deferredCount + this.#throttledMessages.length > 0) return;
     if (this.#isClosed) this.#release();
     else this.#socket.resume();
   }
@@ -331,15 +335,15 @@ export class SocketConnection {
     this.#quotaUsage.allowClosing((why) => this.#closeForHeap(why));
     this.#session = new SocketSession({
       ...this.#parts,
-      holding: this.#quotaUsage,
-      from: this.#request.from,
+      connectionUsage: this.#quotaUsage,
+      clientAddress: this.#request.from,
       caller: () => this.#caller ?? initialCaller,
       send: (message) => this.#send(message),
       sendEvent: (subscription, afterId) => this.#sendEvent(subscription, afterId),
       sendLater: (text, fallback) => this.#outbox.sendLater(text, toJson(fallback)),
       longValues: this.#parts.longMessages.values,
-      isFull: () => (this.#wasFull ||= this.#isOutputClosed || this.#countWaitingBytes() > this.#findFullBytes()),
-      hasCapacity: () => this.#hasCapacity(),
+      isFull: () => (this.#wasFull ||= this.#isOutputClosed || this.#countUnsentBytes() > this.#findFullBytes()),
+      canQueueLongMessage: () => this.#canQueueLongEvent(),
     });
     this.#watchLogin(initialCaller);
     this.#onAdmitted();
@@ -358,16 +362,16 @@ export class SocketConnection {
   #watchLogin(caller: Caller): void {
     this.#caller = caller;
     this.#unlisten?.();
-    this.#unlisten = this.#parts.guard.follow(this.#request, caller, () =>
+    this.#unlisten = this.#parts.guard.watchLogin(this.#request, caller, () =>
       this.#checkLogin((found) => this.#watchLogin(found)),
     );
   }
 
   #send(message: object | string): void {
     if (this.#isOutputClosed) return;
-    if (this.#countWaitingBytes() > waitingBytesMax) return this.#terminate();
+    if (this.#countUnsentBytes() > unsentBytesMax) return this.#terminate();
     this.#outbox.send(typeof message === 'string' || message instanceof Uint8Array ? message : toJson(message));
-    this.countUnread();
+    this.updateUnsentBytes();
   }
 
   /**
@@ -375,7 +379,7 @@ export class SocketConnection {
    * because the session has just found that the connection is not full.
    */
   #sendEvent(id: number, afterId: string): void {
-    if (!this.#isOutputClosed && this.#outbox.sendEvent(id, afterId)) this.countUnread();
+    if (!this.#isOutputClosed && this.#outbox.sendEvent(id, afterId)) this.updateUnsentBytes();
   }
 
   #terminate(): void {
@@ -389,23 +393,23 @@ export class SocketConnection {
    * Checks whether another long event may be queued. Its limit is higher than that for other events, unless the node's
    * clients together have much unsent data.
    */
-  #hasCapacity(): boolean {
-    const bytesMax = this.#parts.unread.isCrowded ? crowdedFullBytes : waitingBytesMax;
-    return this.#phase !== 'ended' && !this.#isOutputClosed && this.#countWaitingBytes() <= bytesMax;
+  #canQueueLongEvent(): boolean {
+    const bytesMax = this.#parts.unsentBytes.isCrowded ? fullBytesUnderPressure : unsentBytesMax;
+    return this.#phase !== 'ended' && !this.#isOutputClosed && this.#countUnsentBytes() <= bytesMax;
   }
 
   #findFullBytes(): number {
-    return this.#parts.unread.isCrowded ? crowdedFullBytes : fullBytes;
+    return this.#parts.unsentBytes.isCrowded ? fullBytesUnderPressure : fullBytes;
   }
 
-  #countWaitingBytes(): number {
+  #countUnsentBytes(): number {
     return this.#socket.bufferedAmount + this.#outbox.waitingLength;
   }
 
   readonly #onWritten = (): void => {
     this.#outbox.onWritten();
-    this.countUnread();
-    if (!this.#wasFull || this.#countWaitingBytes() > this.#findFullBytes() / 2) return;
+    this.updateUnsentBytes();
+    if (!this.#wasFull || this.#countUnsentBytes() > this.#findFullBytes() / 2) return;
     this.#wasFull = false;
     this.#session?.onCapacity();
   };

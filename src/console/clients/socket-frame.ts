@@ -48,19 +48,22 @@ export class SocketFrame {
     let fields: unknown;
     // The text is parsed in chunks, and each chunk is checked for values that cannot be sent to another node. Only if
     // one fails the check are the data fields searched for the exact error.
-    const chunks = { areData: true };
-    const onChunk: ChunkVisitor = (chunk, depth) => void (chunks.areData &&= isData(chunk, depth));
+    const validation = { areData: true };
+    const onChunk: ChunkVisitor = (chunk, depth) => void (validation.areData &&= isData(chunk, depth));
     try {
       fields = yield* parseExactJsonInSlices(text, undefined, onChunk, losesDigits);
     } catch (cause) {
       throw new ClusterError('protocol', formatMessage, { cause });
     }
-    if (chunks.areData) {
+    if (validation.areData) {
       yield* prepareLongValue(fields, text);
       return new SocketFrame(text, fields, {});
     }
-    const value = yield* findDataErrorInSlices(readField(fields, 'value'));
-    return new SocketFrame(text, fields, { value, input: yield* findDataErrorInSlices(readField(fields, 'input')) });
+    const valueError = yield* findDataErrorInSlices(readField(fields, 'value'));
+    return new SocketFrame(text, fields, {
+      value: valueError,
+      input: yield* findDataErrorInSlices(readField(fields, 'input')),
+    });
   }
 
   private constructor(text: string, fields: unknown, errors: DataErrors) {
@@ -76,7 +79,7 @@ export class SocketFrame {
   /**
    * Throws `invalid-options` for an option that would have no effect. Clients may add other fields for their own use.
    */
-  checkNames(): void {
+  rejectUnsupportedOptions(): void {
     for (const name of unsupportedByType.get(this.type) ?? []) {
       if ((this.value(name) ?? null) === null) continue;
       const text = `${this.type} does not support the option ${name} over WebSocket`;
@@ -102,7 +105,7 @@ export class SocketFrame {
    * Returns a field that holds arbitrary data. Throws `invalid-value` if it could not be sent to another node, so that
    * local handlers do not get it either.
    */
-  data(name: DataName): unknown {
+  payload(name: DataName): unknown {
     const value = this.value(name);
     const error = this.#errors[name];
     if (error !== undefined) throw new ClusterError('invalid-value', error.why, { ran: false });

@@ -20,7 +20,7 @@ import { consoleMetrics } from '../console-metrics.js';
 
 export interface SocketParts extends Omit<
   ConnectionParts,
-  'dropped' | 'longMessages' | 'firstMessages' | 'streamItems' | 'expansions'
+  'droppedCounter' | 'longMessages' | 'loginBudget' | 'streamItemBudget' | 'patternBudget'
 > {
   readonly metrics: Metrics;
   readonly port: Pick<ConsolePort, 'findClient'>;
@@ -61,10 +61,10 @@ export class SocketListener {
       longMessages: new LongMessages(parts.clock),
       // Budgets per turn of the event loop, shared by all clients: expanded subscription patterns, bytes of login
       // messages, and characters of stream items.
-      expansions: new TurnBudget(parts.clock, patternsMax),
-      firstMessages: new TurnBudget(parts.clock, 100_000),
-      streamItems: new TurnBudget(parts.clock, 65_536),
-      dropped: consoleMetrics.socketDropped.in(metrics),
+      patternBudget: new TurnBudget(parts.clock, patternsMax),
+      loginBudget: new TurnBudget(parts.clock, 100_000),
+      streamItemBudget: new TurnBudget(parts.clock, 65_536),
+      droppedCounter: consoleMetrics.socketDropped.in(metrics),
     };
     this.#readTimeSlice = new ReadTimeSlice(parts.clock, deviceReading.readingMsMax);
     this.#unauthenticated = new UnauthenticatedLimit(parts, { port: 'console', connectionsMax: unauthenticatedMax });
@@ -118,11 +118,11 @@ export class SocketListener {
     // A framework does not strip the console's mount path from an upgrade request.
     if (!request.path.endsWith('/api/socket')) return refusal(404, 'WebSocket clients connect to /api/socket');
     const origin = readHeader(request, 'origin');
-    // For an allowed origin, remove the headers by which `checkSource` would reject the request as cross-site.
+    // For an allowed origin, remove the headers by which `checkOrigin` would reject the request as cross-site.
     const headers = origins.includes(origin ?? '')
       ? { ...request.headers, origin: undefined, 'sec-fetch-site': undefined }
       : request.headers;
-    const refused = guard.checkSource({ ...request, headers });
+    const refused = guard.checkOrigin({ ...request, headers });
     // The reason is logged, because a browser does not reveal it to the page.
     if (refused !== undefined) {
       logger.warn(
@@ -137,7 +137,7 @@ export class SocketListener {
     const connection = new SocketConnection(this.#parts, client, request, () => entry.leave());
     this.#gauge.set(this.#connections.add(connection).size);
     client.on('message', (data: Uint8Array) => connection.onMessage(data));
-    client.on('ping', () => connection.countUnread());
+    client.on('ping', () => connection.updateUnsentBytes());
     client.on('pong', () => connection.onPong());
     client.on('error', (error) => connection.end(ClusterError.from(error, 'protocol')));
     client.on('close', () => {

@@ -31,13 +31,13 @@ interface QueueEntry {
    */
   state: 'due' | 'ready' | 'lines';
   /** Set if the entry stands for one event to several subscriptions. `text` is then empty. */
-  readonly copies?: FanOut;
+  readonly fanOut?: FanOut;
 }
 
 /** One event for several subscriptions. Its messages are only built when they are written. */
 interface FanOut {
   /** The JSON that follows the `id` field, which is the same in all of the messages. */
-  readonly afterId: string;
+  readonly jsonAfterId: string;
   /** The ids of the subscriptions. */
   readonly ids: number[];
   /** Approximate length of one message, in characters. */
@@ -46,12 +46,12 @@ interface FanOut {
 
 const shortMessageLengthMax = 1024;
 /** Maximum number of short messages that are packed into one entry, and of ids in one fan-out. */
-const linesPerEntry = 32;
+const messagesPerEntry = 32;
 /**
- * The initial and the largest value of `#window`. Short messages are not all handed to a socket that is behind, because
+ * The initial and the largest value of `#bufferedShortMax`. Short messages are not all handed to a socket that is behind, because
  * each costs some heap objects and a callback in the socket's buffer, while they are cheap in this queue.
  */
-const [windowMin, windowMax] = [16, 4096];
+const [bufferedShortLimitMin, bufferedShortLimitMax] = [16, 4096];
 const lineFeed = 10;
 
 /**
@@ -59,7 +59,7 @@ const lineFeed = 10;
  * still being serialized, while the client is slow, or while the write time slice is used up. That slice limits the
  * time that all sockets together spend writing in one turn of the event loop.
  *
- * The queue is `#entries` followed by `#lines`, and is always written in that order. An entry in the state `due` blocks
+ * The queue is `#entries` followed by `#unpackedMessages`, and is always written in that order. An entry in the state `due` blocks
  * all later ones. To save heap, short messages are packed into byte arrays, and an event that goes to many
  * subscriptions is queued as a list of ids. `#waitingLength` is the total length of the queue, and is 0 exactly if the
  * queue is empty.
@@ -69,14 +69,14 @@ export class SocketOutbox {
   readonly #socket: OutboxSocket;
   readonly #entries = new Set<QueueEntry>();
   /** Short messages that are not packed yet. They come after all of `#entries`. */
-  #lines: string[] = [];
+  #unpackedMessages: string[] = [];
   /**
    * The fan-out at the tail of the queue, to which further ids can be added. Undefined if the tail is anything else.
    */
   #openFanOut: FanOut | undefined;
-  /** The `afterId` of the last `sendEvent` call, which identifies its event. */
-  #afterId = '';
-  /** How often `#afterId` has been repeated in a row. */
+  /** The `jsonAfterId` of the last `sendEvent` call, which identifies its event. */
+  #lastJsonAfterId = '';
+  /** How often `#lastJsonAfterId` has been repeated in a row. */
   #repeats = 0;
   #waitingLength = 0;
   /** Number of short messages written since the socket's buffer was last empty. */
@@ -86,7 +86,7 @@ export class SocketOutbox {
    * socket's buffer has then become empty. A fixed small limit would throttle fast TLS clients, because a TLS socket
    * reports buffered data until the end of each turn of the event loop, however fast its client reads.
    */
-  #window = windowMin;
+  #bufferedShortMax = bufferedShortLimitMin;
   /** Number of writes whose `onWritten` is outstanding. */
   #pendingWrites = 0;
   /** The callback of `finish`, until the queue is empty. */
@@ -97,7 +97,7 @@ export class SocketOutbox {
    * Number of entries that the current turn may still write. Later messages wait for the next turn, so that other
    * clients are served.
    */
-  #stepsLeft = 0;
+  #entriesLeftInTurn = 0;
 
   constructor(timeSlice: WriteTimeSlice, socket: OutboxSocket) {
     this.#timeSlice = timeSlice;
@@ -110,33 +110,33 @@ export class SocketOutbox {
   }
 
   send(text: SocketMessage): void {
-    this.#timeSlice.count(text.length);
-    if (typeof text === 'string' && text.length <= shortMessageLengthMax) this.#addLine(text);
+    this.#timeSlice.countMessage(text.length);
+    if (typeof text === 'string' && text.length <= shortMessageLengthMax) this.#addShortMessage(text);
     else this.#add({ text, state: 'ready' });
     this.#scheduleWrites();
   }
 
   /**
-   * Sends an event to the subscription `id`. The messages of one event differ only in their `id` field, and `afterId`
+   * Sends an event to the subscription `id`. The messages of one event differ only in their `id` field, and `jsonAfterId`
    * is the JSON that follows that field.
    *
-   * The first `linesPerEntry` subscriptions of this socket that receive a short event each get a normal message. For
+   * The first `messagesPerEntry` subscriptions of this socket that receive a short event each get a normal message. For
    * further ones, only the id is added to a `FanOut`, which keeps the work per subscription small. Returns false if the
    * call only added an id to an existing entry.
    */
-  sendEvent(id: number, afterId: string): boolean {
-    this.#repeats = afterId === this.#afterId ? this.#repeats + 1 : 0;
-    this.#afterId = afterId;
-    if (this.#repeats < linesPerEntry || afterId.length > shortMessageLengthMax) {
-      this.send(toEventMessage(id, afterId));
+  sendEvent(id: number, jsonAfterId: string): boolean {
+    this.#repeats = jsonAfterId === this.#lastJsonAfterId ? this.#repeats + 1 : 0;
+    this.#lastJsonAfterId = jsonAfterId;
+    if (this.#repeats < messagesPerEntry || jsonAfterId.length > shortMessageLengthMax) {
+      this.send(toEventMessage(id, jsonAfterId));
       return true;
     }
     const open = this.#openFanOut;
-    const hasCapacity = open?.afterId === afterId && open.ids.length < linesPerEntry;
-    const fanOut = hasCapacity ? open : this.#addFanOut(id, afterId);
+    const hasCapacity = open?.jsonAfterId === jsonAfterId && open.ids.length < messagesPerEntry;
+    const fanOut = hasCapacity ? open : this.#addFanOut(id, jsonAfterId);
     fanOut.ids.push(id);
     this.#waitingLength += fanOut.length;
-    this.#timeSlice.count(fanOut.length);
+    this.#timeSlice.countMessage(fanOut.length);
     if (!hasCapacity) this.#scheduleWrites();
     return !hasCapacity;
   }
@@ -186,17 +186,17 @@ export class SocketOutbox {
   clear(): void {
     this.#entries.clear();
     this.#openFanOut = undefined;
-    this.#lines = [];
+    this.#unpackedMessages = [];
     this.#waitingLength = 0;
   }
 
   /** Writes one entry when the time slice calls it. Returns true if it should be called again for the next entry. */
   readonly #writeStep = (): boolean => {
-    // A new turn may write the entries that are queued now, plus one step for `#lines`.
-    if (this.#stepsLeft === 0) this.#stepsLeft = this.#entries.size + 1;
+    // A new turn may write the entries that are queued now, plus one step for `#unpackedMessages`.
+    if (this.#entriesLeftInTurn === 0) this.#entriesLeftInTurn = this.#entries.size + 1;
     if (this.#canWrite()) this.#writeNext();
-    this.#stepsLeft = this.#canWrite() ? this.#stepsLeft - 1 : 0;
-    if (this.#stepsLeft > 0) return true;
+    this.#entriesLeftInTurn = this.#canWrite() ? this.#entriesLeftInTurn - 1 : 0;
+    if (this.#entriesLeftInTurn > 0) return true;
     this.#isTurnScheduled = false;
     if (this.#canWrite()) this.#timeSlice.writeLater(this.#scheduleWrites);
     return false;
@@ -206,36 +206,38 @@ export class SocketOutbox {
     if (this.#waitingLength === 0) return false;
     // Pause at the limit of buffered short messages, but only if a pending write will call `onWritten` and resume the
     // queue.
-    if (this.#bufferedShortCount >= this.#window && this.#pendingWrites > 0 && this.#socket.isBehind()) return false;
+    if (this.#bufferedShortCount >= this.#bufferedShortMax && this.#pendingWrites > 0 && this.#socket.isBehind()) {
+      return false;
+    }
     const [first] = this.#entries;
     return first?.state !== 'due';
   }
 
-  #addLine(text: string): void {
+  #addShortMessage(text: string): void {
     this.#openFanOut = undefined;
-    this.#lines.push(text);
+    this.#unpackedMessages.push(text);
     this.#waitingLength += text.length;
-    if (this.#lines.length >= linesPerEntry) this.#packLines();
+    if (this.#unpackedMessages.length >= messagesPerEntry) this.#packShortMessages();
   }
 
-  /** Packs `#lines` into one entry of bytes, which are stored outside the heap. */
-  #packLines(): void {
-    if (this.#lines.length === 0) return;
-    const text = textToBytes(`${this.#lines.join('\n')}\n`);
-    for (const { length } of this.#lines) this.#waitingLength -= length;
-    this.#lines = [];
+  /** Packs `#unpackedMessages` into one entry of bytes, which are stored outside the heap. */
+  #packShortMessages(): void {
+    if (this.#unpackedMessages.length === 0) return;
+    const text = textToBytes(`${this.#unpackedMessages.join('\n')}\n`);
+    for (const { length } of this.#unpackedMessages) this.#waitingLength -= length;
+    this.#unpackedMessages = [];
     this.#add({ text, state: 'lines' });
   }
 
-  #addFanOut(id: number, afterId: string): FanOut {
-    const fanOut = { afterId, ids: [], length: toEventMessage(id, afterId).length };
-    this.#add({ text: '', state: 'ready', copies: fanOut });
+  #addFanOut(id: number, jsonAfterId: string): FanOut {
+    const fanOut = { jsonAfterId, ids: [], length: toEventMessage(id, jsonAfterId).length };
+    this.#add({ text: '', state: 'ready', fanOut: fanOut });
     return fanOut;
   }
 
   #add(entry: QueueEntry): void {
-    this.#packLines();
-    this.#openFanOut = entry.copies;
+    this.#packShortMessages();
+    this.#openFanOut = entry.fanOut;
     this.#entries.add(entry);
     this.#waitingLength += entry.text.length;
   }
@@ -251,13 +253,13 @@ export class SocketOutbox {
   #writeFirst(): void {
     const [entry] = this.#entries;
     if (entry === undefined) {
-      const lines = this.#lines;
-      this.#lines = [];
+      const lines = this.#unpackedMessages;
+      this.#unpackedMessages = [];
       this.#waitingLength = 0;
       for (const line of lines) this.#write(line);
       return;
     }
-    const { text, state, copies } = entry;
+    const { text, state, fanOut: copies } = entry;
     this.#entries.delete(entry);
     if (copies !== undefined) return this.#writeFanOut(copies);
     this.#waitingLength -= text.length;
@@ -271,12 +273,14 @@ export class SocketOutbox {
   #writeFanOut(fanOut: FanOut): void {
     if (fanOut === this.#openFanOut) this.#openFanOut = undefined;
     this.#waitingLength -= fanOut.ids.length * fanOut.length;
-    for (const id of fanOut.ids) this.#write(toEventMessage(id, fanOut.afterId));
+    for (const id of fanOut.ids) this.#write(toEventMessage(id, fanOut.jsonAfterId));
   }
 
   #write(text: SocketMessage): void {
     if (!this.#socket.isBehind()) {
-      if (this.#bufferedShortCount >= this.#window) this.#window = Math.min(2 * this.#window, windowMax);
+      if (this.#bufferedShortCount >= this.#bufferedShortMax) {
+        this.#bufferedShortMax = Math.min(2 * this.#bufferedShortMax, bufferedShortLimitMax);
+      }
       this.#bufferedShortCount = 0;
     }
     if (text.length <= shortMessageLengthMax) this.#bufferedShortCount += 1;

@@ -14,7 +14,7 @@ import { type LongValues, noCapacity, toEventAffixes } from './long-values.js';
 import { findOperationCall, type OperationCallParts } from './operation-calls.js';
 import { allowCall, type AllowedCall } from './service-calls.js';
 import type { SocketFrame } from './socket-frame.js';
-import { signEvent, signRequest, withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import { addRetainerHeader, addUserHeader, withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import { countPatterns, patternsMax, weighPatterns } from '../../cluster/access/pattern-size.js';
 import { type Holding, throwRefusal } from '../../cluster/access/usage.js';
 import { toTenantBus } from '../../cluster/access/tenant-bus.js';
@@ -23,25 +23,25 @@ import { findTrace } from '../../host/operations/trace-headers.js';
 export interface SessionParts extends OperationCallParts {
   readonly audit: Pick<AuditLog, 'record'>;
   /** The metric that counts the events that clients have missed. */
-  readonly dropped: Counter;
+  readonly droppedCounter: Counter;
   /** The client's address, for the audit log. */
-  readonly from: string;
+  readonly clientAddress: string;
   /**
    * Counts the resources of the connection against its user's quotas. `holding.usage` is the quota accounting of the
    * whole node.
    */
-  readonly holding: Holding;
+  readonly connectionUsage: Holding;
   /** Returns the user, as of the latest login check. */
   readonly caller: () => Caller;
   /** Sends a message, given as an object or as its JSON (a string or UTF-8 bytes). */
   readonly send: (message: object | string) => void;
-  /** Sends an event to the subscription `id`. `afterId` is the cached JSON of the message after its `id` field. */
-  readonly sendEvent: (id: number, afterId: string) => void;
+  /** Sends an event to the subscription `id`. `jsonAfterId` is the cached JSON of the message after its `id` field. */
+  readonly sendEvent: (id: number, jsonAfterId: string) => void;
   /**
-   * Reserves a position in the send queue for a message that is still being serialized. `standIn` is sent instead if
+   * Reserves a position in the send queue for a message that is still being serialized. `fallback` is sent instead if
    * the promise rejects, or if the connection ends first.
    */
-  readonly sendLater: (text: Promise<Uint8Array>, standIn: object) => void;
+  readonly sendLater: (text: Promise<Uint8Array>, fallback: object) => void;
   /** Serializes long event values without blocking the event loop, and caches the JSON of events for all clients. */
   readonly longValues: LongValues;
   /**
@@ -49,7 +49,7 @@ export interface SessionParts extends OperationCallParts {
    * alone would not keep a turn short, because many streams may have items ready, and each socket accepts a million
    * characters before it is full.
    */
-  readonly streamItems: TurnBudget;
+  readonly streamItemBudget: TurnBudget;
   /** Checks whether too much output is queued for the client. */
   readonly isFull: () => boolean;
   /**
@@ -57,7 +57,7 @@ export interface SessionParts extends OperationCallParts {
    * earlier check with `isFull` is not enough: long messages are built asynchronously, so every subscription of the
    * client passes that check before the first message has made the queue longer.
    */
-  readonly hasCapacity: () => boolean;
+  readonly canQueueLongMessage: () => boolean;
 }
 
 /** Minimum cost of an item in the `streamItems` budget, in characters. */
@@ -108,7 +108,7 @@ export class SocketSession {
   }
 
   /** Handles one message of the client. Throws `protocol` if its id is in use. */
-  take(frame: SocketFrame): void {
+  handle(frame: SocketFrame): void {
     const operation = this.#operations.get(frame.id);
     if (frame.type === 'cancel') operation?.end.cancel('the client has cancelled');
     else if (frame.type === 'more') {
@@ -160,7 +160,7 @@ export class SocketSession {
   }
 
   #audit(frame: SocketFrame, result: string): void {
-    const { audit, caller, from } = this.#parts;
+    const { audit, caller, clientAddress: from } = this.#parts;
     const names = ['topic', 'service', 'method']
       .map((name) => frame.value(name))
       .filter((name) => typeof name === 'string');
@@ -170,9 +170,9 @@ export class SocketSession {
   #run(frame: SocketFrame, operation: Operation): unknown {
     const { type } = frame;
     if (this.#operations.size > operationsMax) throw tooMany(`${operationsMax} open subscriptions and calls`);
-    frame.checkNames();
+    frame.rejectUnsupportedOptions();
     if (type === 'subscribe') return this.#subscribe(frame, operation);
-    const { usage } = this.#parts.holding;
+    const { usage } = this.#parts.connectionUsage;
     const { principal } = this.#parts.caller();
     const needsSize = principal.tenant !== undefined || principal.quotas.messageBytesMax !== undefined;
     // Count the message against the user's rate and size quotas.
@@ -187,14 +187,14 @@ export class SocketSession {
     const { caller } = this.#parts;
     const topic = normalizeTopic(frame.string('topic'));
     caller().require(type, topic);
-    const value = frame.data('value');
+    const value = frame.payload('value');
     const clientHeaders = withoutSystemHeaders(frame.headers(), 'client');
-    // `signRequest` and `signEvent` use no cryptography. They add headers that the client cannot set itself: the user
+    // `addUserHeader` and `addRetainerHeader` use no cryptography. They add headers that the client cannot set itself: the user
     // who sends a request, or the account whose quota is charged for a retained event.
     const headers =
       type === 'request'
-        ? signRequest(topic, clientHeaders, caller().name, principal.scope)
-        : signEvent(clientHeaders, principal);
+        ? addUserHeader(topic, clientHeaders, caller().name, principal.scope)
+        : addRetainerHeader(clientHeaders, principal);
     const options = withoutUndefined({ headers, key: frame.findString('key') });
     if (type === 'publish') return this.#bus.publish(topic, value, options);
     const timeoutMs = frame.findCount('timeoutMs') ?? 10_000;
@@ -209,12 +209,12 @@ export class SocketSession {
       headers: readTrace(frame),
       cancel: end,
       // Charges the items that a stream buffers to the user's memory quota.
-      holdItems: () => this.#parts.holding.usage.holdItems(this.#parts.caller().principal),
+      holdItems: () => this.#parts.connectionUsage.usage.holdItems(this.#parts.caller().principal),
     });
     const call = {
       service: frame.string('service'),
       method: frame.string('method'),
-      input: frame.data('input'),
+      input: frame.payload('input'),
       options,
     };
     const caller = this.#parts.caller();
@@ -222,7 +222,7 @@ export class SocketSession {
   }
 
   async #stream(frame: SocketFrame, operation: Operation): Promise<void> {
-    const { send, isFull, caller, clock, streamItems } = this.#parts;
+    const { send, isFull, caller, clock, streamItemBudget: streamItems } = this.#parts;
     const { end } = operation;
     const call = this.#authorizeCall(frame, operation);
     for await (const value of call.items(end)) {
@@ -244,7 +244,7 @@ export class SocketSession {
   async #subscribe(frame: SocketFrame, { end }: Operation): Promise<void> {
     const { id } = frame;
     const patterns = frame.strings('topic');
-    const { holding, caller } = this.#parts;
+    const { connectionUsage: holding, caller } = this.#parts;
     // A list that is already too long is not expanded. The quota for patterns is called `filters`, as in MQTT.
     const count = patterns.length > patternsMax ? patterns.length : countPatterns(patterns);
     if (this.#patternCount + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
@@ -267,17 +267,17 @@ export class SocketSession {
   }
 
   /**
-   * Sends an event to the subscription `id`, or records a gap. `reader` identifies the subscription in the JSON caches
+   * Sends an event to the subscription `id`, or records a gap. `subscriptionKey` identifies the subscription in the JSON caches
    * that all clients share.
    */
-  #deliver(id: number, event: BusEvent, reader: object): void {
+  #deliver(id: number, event: BusEvent, subscriptionKey: object): void {
     const { caller, isFull } = this.#parts;
     if (!caller().principal.allows('receive', event)) return;
     if (isFull()) this.#recordGap(id, 1);
     else {
       this.#sendGaps();
       try {
-        this.#sendEvent(id, event, reader);
+        this.#sendEvent(id, event, subscriptionKey);
       } catch (error) {
         // An event from this process may not be serializable as JSON. The bus reports the rethrown error.
         this.#recordGap(id, 1);
@@ -286,10 +286,10 @@ export class SocketSession {
     }
   }
 
-  #sendEvent(id: number, event: BusEvent, reader: object): void {
-    const afterId = this.#parts.longValues.short.find(event);
-    if (afterId === undefined) this.#writeEvent(id, event, reader);
-    else this.#parts.sendEvent(id, afterId);
+  #sendEvent(id: number, event: BusEvent, subscriptionKey: object): void {
+    const jsonAfterId = this.#parts.longValues.shortEventCache.find(event);
+    if (jsonAfterId === undefined) this.#serializeAndSendEvent(id, event, subscriptionKey);
+    else this.#parts.sendEvent(id, jsonAfterId);
   }
 
   /**
@@ -299,14 +299,15 @@ export class SocketSession {
    * - `noCapacity`, if too many long values are being serialized, so that the client misses the event
    * - `undefined`, if the value must be serialized here
    */
-  #writeEvent(id: number, event: BusEvent, reader: object): void {
-    const { send, sendLater, longValues, hasCapacity, dropped } = this.#parts;
-    const json = longValues.written.find(event, reader) ?? longValues.write(event, reader, id, hasCapacity);
+  #serializeAndSendEvent(id: number, event: BusEvent, subscriptionKey: object): void {
+    const { send, sendLater, longValues, canQueueLongMessage: hasCapacity, droppedCounter: dropped } = this.#parts;
+    const json =
+      longValues.jsonCache.find(event, subscriptionKey) ?? longValues.write(event, subscriptionKey, id, hasCapacity);
     if (json === noCapacity) return this.#recordGap(id, 1);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
-      longValues.short.store(event, text);
-      longValues.written.store(event, reader, text, () => toEventAffixes(id, event));
+      longValues.shortEventCache.store(event, text);
+      longValues.jsonCache.store(event, subscriptionKey, text, () => toEventAffixes(id, event));
       return send(text);
     }
     if (typeof json !== 'string') {
@@ -320,7 +321,7 @@ export class SocketSession {
   /** Records that a subscription has missed `count` events, or an unknown number if it is `undefined`. */
   #recordGap(id: number, count: number | undefined): void {
     if (!this.#operations.has(id)) return;
-    this.#parts.dropped.add(count ?? 0);
+    this.#parts.droppedCounter.add(count ?? 0);
     const previousCount = this.#gaps.has(id) ? this.#gaps.get(id) : 0;
     this.#gaps.set(id, previousCount === undefined || count === undefined ? undefined : previousCount + count);
     if (!this.#parts.isFull()) this.#sendGaps();

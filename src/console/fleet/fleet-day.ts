@@ -6,7 +6,7 @@ import { type Figure, figureNames, type FleetFigures } from './fleet-figures.js'
 
 /** The time between two entries. */
 export const minuteMs = 60_000;
-const minutesMax = 1440;
+const minutesPerDay = 1440;
 const table = 'fleet-day-1';
 
 /** The last 24 hours, as one list for each figure. */
@@ -26,7 +26,7 @@ export class FleetDay {
   readonly #store: StateStore | undefined;
   readonly #logger: Logger;
   /** The entries, by minute of the day. An entry may be older than 24 hours. */
-  readonly #minutes = new Map<number, FleetFigures>();
+  readonly #entries = new Map<number, FleetFigures>();
   readonly #unstored = new Set<FleetFigures>();
 
   constructor(store: StateStore | undefined, logger: Logger) {
@@ -35,7 +35,7 @@ export class FleetDay {
     for (const [key, bytes] of store?.table(table).entries() ?? []) {
       try {
         const figures = toFigures(JSON.parse(bytesToText(bytes)));
-        this.#minutes.set(minuteOfDay(figures), figures);
+        this.#entries.set(minuteOfDay(figures), figures);
       } catch (error) {
         logger.debug('a stored minute of the fleet cannot be read', { key, error });
       }
@@ -44,16 +44,16 @@ export class FleetDay {
 
   /** Adds an entry, unless there is already one for the same time with at least as many figures. */
   add(figures: FleetFigures): void {
-    const existing = this.#minutes.get(minuteOfDay(figures));
+    const existing = this.#entries.get(minuteOfDay(figures));
     if (existing?.atMs === figures.atMs && Object.keys(existing).length >= Object.keys(figures).length) return;
     if (existing !== undefined) this.#unstored.delete(existing);
-    this.#minutes.set(minuteOfDay(figures), figures);
+    this.#entries.set(minuteOfDay(figures), figures);
     if (this.#store !== undefined) this.#unstored.add(figures);
   }
 
   /** Returns the entries of the 24 hours before `wallMs`, oldest first. */
   list(wallMs: number): readonly FleetFigures[] {
-    return [...this.#minutes.values()]
+    return [...this.#entries.values()]
       .filter((figures) => isWithinLastDay(figures, wallMs))
       .toSorted((left, right) => left.atMs - right.atMs);
   }
@@ -78,24 +78,24 @@ export class FleetDay {
 
 /** Checks whether an entry is within the last 24 hours. A clock that was wrong can leave entries in the future. */
 export function isWithinLastDay({ atMs }: FleetFigures, wallMs: number): boolean {
-  return atMs > wallMs - (minutesMax - 0.5) * minuteMs && atMs < wallMs + minuteMs / 2;
+  return atMs > wallMs - (minutesPerDay - 0.5) * minuteMs && atMs < wallMs + minuteMs / 2;
 }
 
 /**
  * Converts entries, oldest first, into one column for each figure. The current minute may not be recorded yet, so the
  * columns end with the previous minute unless a newer entry exists.
  */
-export function toColumns(minutes: readonly FleetFigures[], names: readonly Figure[], wallMs: number): DayColumns {
-  const endMs = Math.max(minutes.at(-1)?.atMs ?? 0, (Math.floor(wallMs / minuteMs) - 1) * minuteMs);
-  const byTime = new Map(minutes.map((one) => [one.atMs, one]));
-  const rows = Array.from({ length: minutesMax }, (_, index) =>
-    byTime.get(endMs - (minutesMax - 1 - index) * minuteMs),
+export function toColumns(entries: readonly FleetFigures[], names: readonly Figure[], wallMs: number): DayColumns {
+  const endMs = Math.max(entries.at(-1)?.atMs ?? 0, (Math.floor(wallMs / minuteMs) - 1) * minuteMs);
+  const byTime = new Map(entries.map((one) => [one.atMs, one]));
+  const rows = Array.from({ length: minutesPerDay }, (_, index) =>
+    byTime.get(endMs - (minutesPerDay - 1 - index) * minuteMs),
   );
   return { endMs, columns: Object.fromEntries(names.map((name) => [name, rows.map((row) => row?.[name] ?? null)])) };
 }
 
 function minuteOfDay({ atMs }: FleetFigures): number {
-  return Math.floor(atMs / minuteMs) % minutesMax;
+  return Math.floor(atMs / minuteMs) % minutesPerDay;
 }
 
 function toFigures(stored: unknown): FleetFigures {

@@ -14,7 +14,7 @@ const fleetContract = defineService('scalebus.fleet', {
   version: '1.0.0',
   methods: { minutes: call<{ readonly afterMs: number }, readonly FleetFigures[]>({ idempotent: true }) },
 });
-const { minutes } = wiresOf(fleetContract);
+const { minutes: minutesMethod } = wiresOf(fleetContract);
 
 /**
  * Number of nodes that record the history. Each of them queries all nodes, so if every node recorded, the number of
@@ -38,13 +38,13 @@ const copyTimeoutMs = 2000;
 export class FleetRecord {
   readonly #node: Pick<HostNode, 'name' | 'parts'>;
   readonly #rpc: RpcApi;
-  readonly #day: FleetDay;
-  readonly #cancel: CancelTimer;
+  readonly #history: FleetDay;
+  readonly #stopTimer: CancelTimer;
   /** The round of the previous minute, as the baseline for rates. Undefined while this node does not record. */
   #lastRecordedRound: Round | undefined;
   /** The latest round that `readCurrent` has run. */
   #lastViewedRound: Round | undefined;
-  #current: { readonly untilMs: number; readonly figures: Promise<FleetFigures> } | undefined;
+  #cachedFigures: { readonly untilMs: number; readonly figures: Promise<FleetFigures> } | undefined;
   /** Wall time up to which the history of the other consoles has been copied. */
   #copiedUntilMs = 0;
   #copying: Promise<void> | undefined;
@@ -55,11 +55,11 @@ export class FleetRecord {
     const { clock, logger, storage } = node.parts;
     this.#node = node;
     this.#rpc = node.rpc;
-    this.#day = new FleetDay(storage?.state, logger);
+    this.#history = new FleetDay(storage?.state, logger);
     node.rpc.register(fleetContract, {
-      minutes: ({ afterMs }) => this.#day.list(clock.wallMs()).filter(({ atMs }) => atMs > afterMs),
+      minutes: ({ afterMs }) => this.#history.list(clock.wallMs()).filter(({ atMs }) => atMs > afterMs),
     });
-    this.#cancel = onGrid(clock, minuteMs, () => void this.#record());
+    this.#stopTimer = onGrid(clock, minuteMs, () => void this.#record());
     node.parts.onStop('record of the fleet', async () => this.#stop());
   }
 
@@ -68,16 +68,16 @@ export class FleetRecord {
    */
   readCurrent(): Promise<FleetFigures> {
     const nowMs = this.#node.parts.clock.now();
-    if (this.#current === undefined || nowMs >= this.#current.untilMs) {
-      this.#current = { untilMs: nowMs + cacheMs, figures: this.#fetchCurrent() };
+    if (this.#cachedFigures === undefined || nowMs >= this.#cachedFigures.untilMs) {
+      this.#cachedFigures = { untilMs: nowMs + cacheMs, figures: this.#fetchCurrent() };
     }
-    return this.#current.figures;
+    return this.#cachedFigures.figures;
   }
 
   /** Returns one entry for each known minute, oldest first. */
   async readDay(): Promise<readonly FleetFigures[]> {
-    await this.#copy();
-    return this.#day.list(this.#node.parts.clock.wallMs());
+    await this.#copyHistory();
+    return this.#history.list(this.#node.parts.clock.wallMs());
   }
 
   async #fetchCurrent(): Promise<FleetFigures> {
@@ -96,24 +96,24 @@ export class FleetRecord {
     if (!this.#findRecorders().includes(this.#node.name)) return;
     const round = await fetchFigures(this.#rpc, this.#node.parts);
     // This node has just become a recorder, so it first fetches the history from before that.
-    if (previousRound === undefined) await this.#copy();
+    if (previousRound === undefined) await this.#copyHistory();
     if (this.#isStopped) return;
     this.#lastRecordedRound = round;
     const atMs = Math.round(round.atMs / minuteMs) * minuteMs;
     // A round is empty if no node runs devices, rules, bridges or streams. Its zeros are only recorded if the history
     // has other values, so that the charts show the drop, while a cluster without those features records nothing.
-    if (round.nodes.size > 0 || this.#day.list(atMs).some(hasNonZeroFigure)) {
-      this.#day.add({ ...roundToFigures(round, previousRound), atMs });
+    if (round.nodes.size > 0 || this.#history.list(atMs).some(hasNonZeroFigure)) {
+      this.#history.add({ ...roundToFigures(round, previousRound), atMs });
     }
-    if (atMs % storePeriodMs === 0) this.#day.store();
+    if (atMs % storePeriodMs === 0) this.#history.store();
   }
 
   #findRecorders(): readonly string[] {
-    return nodesOf(this.#rpc, minutes.service).slice(0, recordersMax);
+    return nodesOf(this.#rpc, minutesMethod.service).slice(0, recordersMax);
   }
 
   /** Copies the new history entries of other consoles. Concurrent callers share the same calls. */
-  #copy(): Promise<void> {
+  #copyHistory(): Promise<void> {
     this.#copying ??= this.#copyFromOthers().finally(() => (this.#copying = undefined));
     return this.#copying;
   }
@@ -123,15 +123,15 @@ export class FleetRecord {
     const [afterMs, startMs] = [this.#copiedUntilMs, clock.wallMs()];
     // Query `recordersMax` other consoles even if this node is a recorder. It may have just replaced a former recorder,
     // which can be the only console that has the history.
-    const others = nodesOf(this.#rpc, minutes.service)
+    const others = nodesOf(this.#rpc, minutesMethod.service)
       .filter((name) => name !== this.#node.name)
       .slice(0, recordersMax);
     const results = await Promise.allSettled(
-      others.map((node) => callWire(this.#rpc, minutes, { afterMs }, { node, timeoutMs: copyTimeoutMs })),
+      others.map((node) => callWire(this.#rpc, minutesMethod, { afterMs }, { node, timeoutMs: copyTimeoutMs })),
     );
     for (const result of results) {
       if (result.status === 'rejected') logger.debug('a console has not given its record', { error: result.reason });
-      else for (const figures of result.value) if (isWithinLastDay(figures, clock.wallMs())) this.#day.add(figures);
+      else for (const figures of result.value) if (isWithinLastDay(figures, clock.wallMs())) this.#history.add(figures);
     }
     // Later calls request only the entries after `#copiedUntilMs`, so it must not pass an entry that is still missing.
     // It advances only if every console has returned entries, because one that has just started may not have the
@@ -142,8 +142,8 @@ export class FleetRecord {
 
   #stop(): void {
     this.#isStopped = true;
-    this.#cancel();
-    this.#day.store();
+    this.#stopTimer();
+    this.#history.store();
   }
 }
 

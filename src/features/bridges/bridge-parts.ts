@@ -56,12 +56,12 @@ export interface Queues extends Pick<Streams, 'open'> {
   createAppendQueue(stream: string, store: StoreBatch): AppendQueue;
   /**
    * Appends records that are known to be new. On the leader, this skips the check for duplicate ids. On any other node
-   * it calls `elsewhere`, which by default sends them in one call.
+   * it calls `appendRemotely`, which by default sends them in one call.
    */
   appendNew(
     stream: string,
     records: readonly NewRecord[],
-    elsewhere?: () => Promise<readonly AppendResult[]>,
+    appendRemotely?: () => Promise<readonly AppendResult[]>,
   ): Promise<readonly AppendResult[]>;
 }
 
@@ -94,20 +94,20 @@ export interface QueueState {
 /** The responses of all nodes to a query for the queues of one bridge. */
 export interface QueueResponses {
   /** True if a node has confirmed that the bridge sends to the server in the query. */
-  readonly isSender: boolean;
+  readonly sendsToServer: boolean;
   readonly states: readonly QueueState[];
   readonly errors: readonly unknown[];
 }
 
 /**
  * Queries the MQTT bridges on all nodes. Before a bridge subscribes, it waits for the retained messages that other
- * bridges still have to send to the same server, because it would otherwise receive outdated values. `place` identifies
+ * bridges still have to send to the same server, because it would otherwise receive outdated values. `serverId` identifies
  * that server by its hosts and user.
  */
 export interface OtherBridges {
-  /** Lists the bridges that may send to `place`: those known to do so, and those whose file this node does not have. */
-  names(place: string): readonly string[];
-  queues(bridge: string, place: string): Promise<QueueResponses>;
+  /** Lists the bridges that may send to `serverId`: those known to do so, and those whose file this node does not have. */
+  names(serverId: string): readonly string[];
+  queues(bridge: string, serverId: string): Promise<QueueResponses>;
   retained(
     bridge: string,
     queue: QueueState,
@@ -130,24 +130,24 @@ export interface BridgeDeps {
    * Publishes an event, and waits until its *sinks* have stored it. These are the streams, rules and bridges whose
    * patterns match its topic. Defined only if replication is on.
    */
-  readonly sinks?: Sinks | undefined;
+  readonly durablePublisher?: Sinks | undefined;
   /**
    * Registers the bridge as a sink, so that a device report is only acknowledged once the bridge has stored it. Defined
    * even if this node has replication off, because other nodes may have it on.
    */
-  readonly claims?: Pick<Sinks, 'claim' | 'remove'>;
+  readonly sinkRegistry?: Pick<Sinks, 'claim' | 'remove'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   /** Records the warnings that `scalebus status` shows. */
-  readonly concerns: NodeHealth;
+  readonly nodeHealth: NodeHealth;
   /** If true, the bridge connects to no server, as if it were paused. */
   readonly isIsolated?: boolean;
   /** False while the node starts or stops, when its rules and listeners would miss a received message. */
   readonly canPublish: () => boolean;
   /** Resolves with true when no more bridges are about to start on this node, or with false after the timeout. */
   readonly untilStarted: (timeoutMs: number) => Promise<boolean>;
-  readonly others: OtherBridges;
+  readonly otherBridges: OtherBridges;
   readonly newId: () => string;
   readonly dial: (server: BridgeServer, defaultPort: number, timeoutMs: number) => Promise<Connection>;
   /** Reports the outcomes of messages to the node on which their senders wait for delivery (`ack: delivered`). */
@@ -157,7 +157,7 @@ export interface BridgeDeps {
 }
 
 /** The dependencies and counters that all classes of one bridge share on one node. */
-export interface BridgeParts extends BridgeDeps {
+export interface RunningBridgeDeps extends BridgeDeps {
   readonly name: string;
   /** Rate-limited log, for warnings that every message could cause. */
   readonly log: LimitedLog;

@@ -78,7 +78,7 @@ export function sendLocally({ intake }: RunningBridge, { topic, value, options, 
 }
 
 function sendsTo({ file }: RunningBridge, serverId: string): boolean {
-  return file.place === serverId && file.forwards.length > 0;
+  return file.serverId === serverId && file.forwards.length > 0;
 }
 
 async function readLocalRetained(
@@ -176,7 +176,7 @@ export class BridgePeers implements OtherBridges {
     const errors = responses.flatMap((response): unknown[] =>
       response.status === 'rejected' ? [response.reason] : [],
     );
-    return { isSender: lists.length > 0, states: lists.flat(), errors };
+    return { sendsToServer: lists.length > 0, states: lists.flat(), errors };
   }
 
   retained(

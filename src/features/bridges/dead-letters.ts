@@ -4,7 +4,7 @@ import { textToBytes } from '../../base/text.js';
 import { routeHeader, viaHeader, withoutHeaders } from './machine/marks.js';
 import type { Progress } from './machine/progress.js';
 import type { StreamDefinition, StreamEvent } from '../../state/streams/api.js';
-import type { BridgeParts } from './bridge-parts.js';
+import type { RunningBridgeDeps } from './bridge-parts.js';
 import { QueueWriter } from './queue-writer.js';
 
 const reasonHeader = 'dead-letter-reason';
@@ -17,14 +17,14 @@ const truncatedHeadersBytesMax = 32 * 1024;
  */
 export class DeadLetters {
   readonly name: string;
-  readonly #parts: BridgeParts;
+  readonly #deps: RunningBridgeDeps;
   readonly #definition: StreamDefinition;
   readonly #writer: QueueWriter;
   #defining: Promise<void> | undefined;
 
-  constructor(queue: string, { copies, strict }: StreamDefinition, parts: BridgeParts) {
+  constructor(queue: string, { copies, strict }: StreamDefinition, deps: RunningBridgeDeps) {
     this.name = `${queue}.dead`;
-    this.#parts = parts;
+    this.#deps = deps;
     // The stream gets as many replicas (`copies`) as the queue. A `strict` queue, which never has two leaders, has two
     // by default.
     this.#definition = {
@@ -32,7 +32,7 @@ export class DeadLetters {
       retention: { bytes: 1024 ** 3 },
     };
     // The writer gets throwaway counters, because dead letters are counted elsewhere.
-    this.#writer = new QueueWriter(this.name, { ...parts, intake: { arriving: 0, filtered: 0, looped: 0, missed: 0 } });
+    this.#writer = new QueueWriter(this.name, { ...deps, intake: { arriving: 0, filtered: 0, looped: 0, missed: 0 } });
   }
 
   /** Resolves when the letter is stored. */
@@ -40,7 +40,7 @@ export class DeadLetters {
     letter: Pick<StreamEvent, 'topic' | 'value' | 'headers' | 'source' | 'id' | 'key'>,
     reason: string,
   ): Promise<void> {
-    const { queues, log, newId, name: bridge } = this.#parts;
+    const { queues, log, newId, name: bridge } = this.#deps;
     const { topic, source, key } = letter;
     if (this.#defining === undefined && !queues.has(this.name)) {
       this.#defining = queues.define(this.name, this.#definition).finally(() => (this.#defining = undefined));
@@ -75,7 +75,7 @@ export class DeadLetters {
     readonly letters: readonly StreamEvent[];
     readonly next: Progress['replay'];
   }> {
-    const { queues } = this.#parts;
+    const { queues } = this.#deps;
     if (!queues.has(this.name)) return;
     const stream = await queues.open(this.name);
     const { id = '', next: end = 0 } = await stream.info();

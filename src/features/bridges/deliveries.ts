@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import { Pending } from '../../base/pending.js';
 import { endsInTime, within } from '../../base/time/waiting.js';
-import type { BridgeParts, Receipt } from './bridge-parts.js';
+import type { RunningBridgeDeps, Receipt } from './bridge-parts.js';
 
 /** Timeout for fetching the server's error, which is added to the error of a late message. */
 const errorQueryTimeoutMs = 500;
@@ -14,12 +14,12 @@ const errorCacheMs = 1000;
  * the message id and, if it became a dead letter, the reason.
  */
 export class Deliveries {
-  readonly #parts: BridgeParts;
+  readonly #deps: RunningBridgeDeps;
   readonly #pendingById = new Map<string, Pending>();
   #cachedError: { readonly atMs: number; readonly writeError: Promise<string | undefined> } | undefined;
 
-  constructor(parts: BridgeParts) {
-    this.#parts = parts;
+  constructor(deps: RunningBridgeDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -27,7 +27,7 @@ export class Deliveries {
    * Rejects after `timeoutMs`, and includes the server's error if the bridge cannot write.
    */
   async wait(id: string, stored: Promise<unknown> | undefined, timeoutMs: number): Promise<void> {
-    const { clock, name } = this.#parts;
+    const { clock, name } = this.#deps;
     const delivered = new Pending();
     this.#pendingById.set(id, delivered);
     stored?.catch(delivered.reject);
@@ -63,7 +63,7 @@ export class Deliveries {
   }
 
   #fetchWriteError(): Promise<string | undefined> {
-    const { clock, logger, fetchWriteError, name: bridge } = this.#parts;
+    const { clock, logger, fetchWriteError, name: bridge } = this.#deps;
     if (this.#cachedError === undefined || clock.now() - this.#cachedError.atMs >= errorCacheMs) {
       const writeError = within(clock, errorQueryTimeoutMs, fetchWriteError(bridge)).catch((error: unknown) => {
         logger.debug('a node did not learn why a bridge has not delivered', { bridge, error });

@@ -7,9 +7,9 @@ import { loadBridges } from './load-bridges.js';
  * takes the name of that bridge.
  *
  * This is a plug-in for the devices feature, and `feature.ts` registers it. The feature loader imports the module on
- * demand, and requires its export to be named `extend`.
+ * demand.
  */
-export function extend(host: FeatureHost): (bridge: string) => ReadDeviceHistory {
+export function createExtension(host: FeatureHost): (bridge: string) => ReadDeviceHistory {
   return (bridge) =>
     async function* read(device, range) {
       yield* (await loadBridges(host)).history(bridge, device, range);

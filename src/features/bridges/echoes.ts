@@ -1,6 +1,6 @@
 import type { Unlisten } from '../../base/listeners.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
-import { type BridgeParts, queueName } from './bridge-parts.js';
+import { type RunningBridgeDeps, queueName } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { mayEndOwnLoop } from './file/read-routes.js';
 import { type Match, toEvent } from './forwards.js';
@@ -15,15 +15,15 @@ import { backHeader, backMark, loopMark, readHops, toOrigin } from './machine/ma
  *   id (`#origin`) and the remote topic.
  */
 export class Echoes {
-  readonly #parts: BridgeParts;
+  readonly #deps: RunningBridgeDeps;
   readonly #unlisten: Unlisten;
   /** The id that this bridge uses in loop marks, derived from its first queue. Undefined until it has been fetched. */
   #origin: string | undefined;
   #isFetchingOrigin = false;
 
-  constructor(parts: BridgeParts) {
-    this.#parts = parts;
-    this.#unlisten = parts.queues.listen(() => void this.#fetchOrigin());
+  constructor(deps: RunningBridgeDeps) {
+    this.#deps = deps;
+    this.#unlisten = deps.queues.listen(() => void this.#fetchOrigin());
     void this.#fetchOrigin();
   }
 
@@ -31,7 +31,7 @@ export class Echoes {
    * True if sending the event would be an echo. `match` has the forward, the item of the bridge file that has selected
    * the event.
    */
-  has(file: BridgeFile, event: BusEvent, match: Match): boolean {
+  isEcho(file: BridgeFile, event: BusEvent, match: Match): boolean {
     const back = event.headers[backHeader];
     const hops = readHops(event.headers);
     if (back === undefined && hops.length === 0) return false;
@@ -39,7 +39,7 @@ export class Echoes {
     if (mayEndOwnLoop(match.forward)) return false;
     const topic = findRemoteTopic(event, match);
     if (topic === undefined) return false;
-    if (file.place !== undefined && back === backMark(file.place, topic, event.topic)) return true;
+    if (file.serverId !== undefined && back === backMark(file.serverId, topic, event.topic)) return true;
     if (this.#origin === undefined) void this.#fetchOrigin();
     return this.#origin !== undefined && hops.includes(loopMark(this.#origin, topic));
   }
@@ -49,7 +49,7 @@ export class Echoes {
   }
 
   async #fetchOrigin(): Promise<void> {
-    const { queues, name: bridge, logger } = this.#parts;
+    const { queues, name: bridge, logger } = this.#deps;
     const queue = queueName(bridge, 0);
     if (this.#origin !== undefined || this.#isFetchingOrigin || !queues.has(queue)) return;
     this.#isFetchingOrigin = true;

@@ -12,13 +12,13 @@ import { TemplateCompiler } from '../../expression/template-compiler.js';
 
 /**
  * Creates what is needed to read the fields of one bridge definition: compilers for its expressions and templates, and
- * a source for its secrets. `isApplied` is true for a resource in the registry, which may only read certain secrets,
+ * a source for its secrets. `restrictsSecrets` is true for a resource in the registry, which may only read certain secrets,
  * and false for a bridge that the program starts.
  */
 export function createFileTools(
   clock: Clock,
   functions: RuleFunctions,
-  isApplied: boolean,
+  restrictsSecrets: boolean,
   warn?: (warning: string) => void,
 ): FieldTools {
   const createLanguage = (captures: readonly string[]): Language => {
@@ -37,7 +37,7 @@ export function createFileTools(
       topic: (text) => must(templates.compileTopic(toSourceText(text)), 'a topic'),
     };
   };
-  return { language: createLanguage, secrets: new SecretRedactor(isApplied ? limitedSource : anySource) };
+  return { language: createLanguage, secrets: new SecretRedactor(restrictsSecrets ? limitedSource : anySource) };
 }
 
 const throwError: ReportError = (_place, expected, found) => {

@@ -1,5 +1,5 @@
 import { metaHeader } from '../../cluster/rpc/context-meta.js';
-import { toHeapBytes, toLiveBytes } from '../../base/heap-bytes.js';
+import { toHeapBytes, estimateMutableBytes } from '../../base/heap-bytes.js';
 import { toJson } from '../../base/plain-json.js';
 import { textInto, textToBytes, utf8Length } from '../../base/text.js';
 import type { Sliced } from '../../base/time/slices.js';
@@ -17,8 +17,14 @@ import {
   viaHeader,
   withoutHeaders,
 } from './machine/marks.js';
-import { fallbackOf, findAmong, joinTraits, type PastForwards, readPastForwards } from './machine/past-forwards.js';
-import { followRoute, hasSameWhere } from './machine/route-traits.js';
+import {
+  findFallbackIndex,
+  listMatchingFingerprints,
+  joinFingerprints,
+  type PastForwards,
+  readPastForwards,
+} from './machine/past-forwards.js';
+import { findRouteAfterEdit, hasSameWhere } from './machine/route-traits.js';
 import type { WindowItem } from './machine/send-window.js';
 import { findShortJson, toJsonBytesInSlices } from '../../io/codec/json-writer.js';
 import { shortLivedBytes } from '../../io/mqtt/machine/short-lived-bytes.js';
@@ -34,7 +40,7 @@ type StringMap = BusEvent['headers'];
  * The remote topic, key and headers of an outgoing message, with the headers of the event from which they were derived.
  */
 interface Address extends Pick<BridgeMessage, 'topic' | 'key' | 'headers'> {
-  readonly given: StringMap;
+  readonly eventHeaders: StringMap;
 }
 
 /** A forward whose patterns match a topic. A forward is an item of the bridge file that selects events to send. */
@@ -47,7 +53,7 @@ export interface Match {
    * The fingerprints of all forwards that match the topic, separated by commas. For a message from `send` that matches
    * no pattern, it is the index of the fallback forward, a colon, and the fingerprints of all forwards.
    */
-  readonly among: string;
+  readonly routeFingerprints: string;
   /** Caches the address of the last message, because most messages of a topic have the same address. */
   address?: Address;
 }
@@ -70,33 +76,35 @@ const topicsMax = 100_000;
  * recognised by a *fingerprint* of their fields (`Forward.traits`). Each record has a `RouteMark` in a header, with the
  * fingerprints of all forwards that matched when it was queued, and the index of its own forward in that list.
  * - If the same forwards still match, the index is used directly.
- * - Otherwise `followRoute` finds the edited version of the forward, and the mapping fails if there is none.
+ * - Otherwise `findRouteAfterEdit` finds the edited version of the forward, and the mapping fails if there is none.
  * - The mark of a record from an earlier release has no fingerprints. They are taken from `past`, the stored history of
  *   the forwards.
  */
 export class Forwards {
   readonly #forwards: readonly Forward[];
   readonly #matchesByTopic = new Map<string, readonly Match[]>();
-  readonly #fallbackAmong: string;
+  readonly #fallbackFingerprints: string;
   readonly #findPast: ReturnType<typeof readPastForwards> | undefined;
 
   constructor(forwards: readonly Forward[], past?: readonly PastForwards[]) {
-    this.#fallbackAmong = `${fallbackOf(forwards)}:${joinTraits(forwards)}`;
+    this.#fallbackFingerprints = `${findFallbackIndex(forwards)}:${joinFingerprints(forwards)}`;
     this.#findPast = past && readPastForwards(past);
     this.#forwards = forwards;
   }
 
   /**
-   * Returns the forwards that match a topic. `isSent` marks a message that a program or rule has passed to the bridge's
+   * Returns the forwards that match a topic. `isDirectSend` marks a message that a program or rule has passed to the bridge's
    * `send`, instead of publishing it. If such a message matches no pattern, it gets the *fallback forward*: the first
    * one without patterns, or else the first one.
    */
-  match(topic: string, isSent: boolean): readonly Match[] {
+  match(topic: string, isDirectSend: boolean): readonly Match[] {
     const matches = this.#matchesByTopic.get(topic) ?? this.#computeMatches(topic);
-    if (matches.length > 0 || !isSent) return matches;
-    const route = fallbackOf(this.#forwards);
+    if (matches.length > 0 || !isDirectSend) return matches;
+    const route = findFallbackIndex(this.#forwards);
     const forward = this.#forwards[route];
-    return forward === undefined ? [] : [{ route, forward, captures: {}, among: this.#fallbackAmong }];
+    return forward === undefined
+      ? []
+      : [{ route, forward, captures: {}, routeFingerprints: this.#fallbackFingerprints }];
   }
 
   /**
@@ -105,11 +113,13 @@ export class Forwards {
    */
   completeHeaders({ topic, headers, sequence }: StreamEvent): StringMap {
     const mark = readRouteMark(headers);
-    if (mark.among !== undefined) return headers;
-    const among = this.#amongOf(topic, sequence, mark);
+    if (mark.routeFingerprints !== undefined) return headers;
+    const queuedFingerprints = this.#inferFingerprints(topic, sequence, mark);
     // If no known forward matches, leave the mark without fingerprints. An empty list would match nothing forever, even
     // if the user restores the forward and replays the record.
-    return among === '' ? headers : { ...headers, [routeHeader]: routeMarkToString({ ...mark, among }) };
+    return queuedFingerprints === ''
+      ? headers
+      : { ...headers, [routeHeader]: routeMarkToString({ ...mark, routeFingerprints: queuedFingerprints }) };
   }
 
   /**
@@ -120,18 +130,18 @@ export class Forwards {
   toMessage(record: StreamEvent, origin: string): BridgeMessage | Sliced<BridgeMessage> {
     const mark = readRouteMark(record.headers);
     const { kind, index } = mark;
-    const { match, isWhereNew } = this.#findCurrentForward(record, mark);
+    const { match, hasWhereChanged: isWhereNew } = this.#findCurrentForward(record, mark);
     const { sequence, timeMs } = record;
     const id =
-      (kind === 'sent' ? findSenderId(record.headers, index) : undefined) ??
+      (kind === 'sent' ? findCallerMessageId(record.headers, index) : undefined) ??
       record.id ??
       `${origin}-${timeMs}-${sequence}`;
     const { forward } = match;
     // The `where` condition was checked when the record was queued. Check it again if it has been edited since, or if
     // that is unknown because the mark has no fingerprints. In the second case, skip a condition that reads the current
     // time, because it could now reject the record only for having waited.
-    const needsWhereCheck = isWhereNew || (mark.among === undefined && !forward.isWhereTimeDependent);
-    const mapping = { record, match, id, origin, isUnasked: needsWhereCheck };
+    const needsWhereCheck = isWhereNew || (mark.routeFingerprints === undefined && !forward.isWhereTimeDependent);
+    const mapping = { record, match, id, origin, needsWhereCheck: needsWhereCheck };
     if (isLongToMap(forward, record.value)) return mapInSlices(mapping);
     const message = beginMessage(mapping, decodeValue(forward, record.value));
     if (forward.value !== undefined) message.value = forward.value(message.event);
@@ -145,23 +155,25 @@ export class Forwards {
    * Returns the fingerprints for a record whose mark has none: from the stored history if it covers the record, and
    * otherwise from the current forwards.
    */
-  #amongOf(topic: string, sequence: number, { kind }: RouteMark): string {
+  #inferFingerprints(topic: string, sequence: number, { kind }: RouteMark): string {
     const past = this.#findPast?.(sequence);
     const isSent = kind === 'sent';
-    return past === undefined ? (this.match(topic, isSent)[0]?.among ?? '') : findAmong(past, topic, isSent);
+    return past === undefined
+      ? (this.match(topic, isSent)[0]?.routeFingerprints ?? '')
+      : listMatchingFingerprints(past, topic, isSent);
   }
 
   /**
    * Finds the current version of a record's forward, and whether its `where` condition has changed since the record was
    * queued.
    */
-  #findCurrentForward({ topic, sequence }: StreamEvent, mark: RouteMark): { match: Match; isWhereNew: boolean } {
-    const among = mark.among ?? this.#amongOf(topic, sequence, mark);
+  #findCurrentForward({ topic, sequence }: StreamEvent, mark: RouteMark): { match: Match; hasWhereChanged: boolean } {
+    const queuedFingerprints = mark.routeFingerprints ?? this.#inferFingerprints(topic, sequence, mark);
     const current = this.match(topic, mark.kind === 'sent')[mark.index];
-    if (current?.among === among) return { match: current, isWhereNew: false };
+    if (current?.routeFingerprints === queuedFingerprints) return { match: current, hasWhereChanged: false };
     // The file was edited. The string is either `list` or `fallback:list`. In the second form, `fallback` is the index
     // of the fallback forward, and `list` has all forwards instead of only the matching ones.
-    const [list = '', fallback] = among.split(':').toReversed();
+    const [list = '', fallback] = queuedFingerprints.split(':').toReversed();
     const oldFingerprints = list.split(',');
     const oldIndex = fallback === undefined ? mark.index : Number(fallback);
     const matches = this.match(topic, false);
@@ -169,26 +181,39 @@ export class Forwards {
       fallback === undefined
         ? matches
         : this.#forwards.map(
-            (forward, route) => matches.find((each) => each.route === route) ?? { route, forward, captures: {}, among },
+            (forward, route) =>
+              matches.find((each) => each.route === route) ?? {
+                route,
+                forward,
+                captures: {},
+                routeFingerprints: queuedFingerprints,
+              },
           );
     const newFingerprints = candidates.map(({ forward }) => forward.traits);
-    const match = candidates[followRoute(oldFingerprints, oldIndex, newFingerprints) ?? -1];
+    const match = candidates[findRouteAfterEdit(oldFingerprints, oldIndex, newFingerprints) ?? -1];
     if (match === undefined) {
       throw new Error('its forward was removed, or has changed too much: put it back as it was, and replay');
     }
-    return { match, isWhereNew: !hasSameWhere(oldFingerprints[oldIndex] ?? '', match.forward.traits) };
+    return { match, hasWhereChanged: !hasSameWhere(oldFingerprints[oldIndex] ?? '', match.forward.traits) };
   }
 
   #computeMatches(topic: string): readonly Match[] {
     const segments = topicToSegments(topic);
-    const among = findAmong(this.#forwards, topic, false);
+    const matchingFingerprints = listMatchingFingerprints(this.#forwards, topic, false);
     const matches = this.#forwards.flatMap((forward, route) => {
       const pattern = forward.patterns.find((each) => matchesSegments(each.segments, segments));
       if (pattern === undefined) return [];
       const captures = Object.entries(readCaptures(pattern, topic)).map(
         ([name, segment]) => [name, segmentToText(segment)] as const,
       );
-      return [{ route, forward, among, captures: Object.fromEntries([...captures, ['messageId', '']]) }];
+      return [
+        {
+          route,
+          forward,
+          routeFingerprints: matchingFingerprints,
+          captures: Object.fromEntries([...captures, ['messageId', '']]),
+        },
+      ];
     });
     if (this.#matchesByTopic.size >= topicsMax) this.#matchesByTopic.clear();
     this.#matchesByTopic.set(topic, matches);
@@ -219,7 +244,7 @@ export function keyOf(forward: Forward, event: BusEvent): string {
  * Returns the id that the caller of `send` chose. If several forwards match, the later ones get the suffixes `#2`, `#3`
  * and so on, because a server would drop messages with the same id as duplicates.
  */
-function findSenderId(headers: StringMap, index: number): string | undefined {
+function findCallerMessageId(headers: StringMap, index: number): string | undefined {
   const id = headers[idHeader];
   return id === undefined || index === 0 ? id : `${id}#${index + 1}`;
 }
@@ -249,7 +274,7 @@ interface Mapping {
   readonly id: string;
   readonly origin: string;
   /** True if the record may never have been checked against the forward's current `where` condition. */
-  readonly isUnasked: boolean;
+  readonly needsWhereCheck: boolean;
 }
 
 type MessageDraft = { -readonly [Name in keyof BridgeMessage]: BridgeMessage[Name] };
@@ -272,11 +297,14 @@ function isLongToMap(forward: Forward, value: unknown): boolean {
   if (forward.value === undefined && (forward.decode === undefined || !(value instanceof Uint8Array))) return false;
   const isEncoded = typeof value === 'string' || value instanceof Uint8Array;
   const bytesMax = isEncoded ? syncEncodedBytesMax : syncDecodedBytesMax;
-  return toLiveBytes(value, bytesMax, true) > bytesMax;
+  return estimateMutableBytes(value, bytesMax, true) > bytesMax;
 }
 
 /** Builds the message with the unmapped value of its event and an empty payload. */
-function beginMessage({ record, match, id, origin, isUnasked }: Mapping, value: unknown): MessageDraft {
+function beginMessage(
+  { record, match, id, origin, needsWhereCheck: isUnasked }: Mapping,
+  value: unknown,
+): MessageDraft {
   const { sequence, timeMs, source } = record;
   const { route, forward } = match;
   const captures = { ...match.captures, messageId: id };
@@ -323,12 +351,19 @@ function addressOf(match: Match, event: BusEvent, origin: string): Address {
   const { forward, address } = match;
   const eventHeaders = event.headers;
   const isCacheValid = address !== undefined && forward.isFixedByTopic;
-  if (isCacheValid && forward.headers.length === 0 && haveSameEntries(address.given, eventHeaders)) return address;
+  if (isCacheValid && forward.headers.length === 0 && haveSameEntries(address.eventHeaders, eventHeaders)) {
+    return address;
+  }
   const topic = isCacheValid ? address.topic : forward.topic(event);
   const headers = withoutHeaders(eventHeaders, [fromHeader, backHeader, idHeader, traceTopicHeader, metaHeader]);
   for (const [name, read] of forward.headers) headers[name] = read(event);
   headers[viaHeader] = [...readHops(eventHeaders), loopMark(origin, topic)].join(',');
-  match.address = { given: eventHeaders, topic, key: isCacheValid ? address.key : keyOf(forward, event), headers };
+  match.address = {
+    eventHeaders: eventHeaders,
+    topic,
+    key: isCacheValid ? address.key : keyOf(forward, event),
+    headers,
+  };
   return match.address;
 }
 

@@ -7,7 +7,7 @@ import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToStrin
 import type { BridgeSendOptions } from './api.js';
 import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
 import type { Claim, SinkEvent } from '../../state/sinks/api.js';
-import { type BridgeParts, queueName, type Receipt } from './bridge-parts.js';
+import { type RunningBridgeDeps, queueName, type Receipt } from './bridge-parts.js';
 import { Deliveries } from './deliveries.js';
 import { Echoes } from './echoes.js';
 import type { BridgeFile } from './file/read-bridge.js';
@@ -18,12 +18,12 @@ import { QueueWriter } from './queue-writer.js';
  * How an event reached the bridge:
  * - An ordinary bus event has neither field.
  * - A call of `send` has `sent`.
- * - A device report that waits for its acknowledgement has `keptId`, an id that stays the same when it is retried.
+ * - A device report that waits for its acknowledgement has `stableId`, an id that stays the same when it is retried.
  * - A *durable* output of a rule, which the rule retries until it is stored, has both.
  */
 interface Arrival {
   readonly sent?: BridgeSendOptions;
-  readonly keptId?: string;
+  readonly stableId?: string;
 }
 
 const busArrival: Arrival = {};
@@ -51,7 +51,7 @@ const durableWaitMaxMs = 30_000;
  * the queue deduplicate them.
  */
 export class Intake {
-  readonly #parts: BridgeParts;
+  readonly #deps: RunningBridgeDeps;
   readonly #writers: QueueWriter[] = [];
   readonly #deliveries: Deliveries;
   readonly #echoes: Echoes;
@@ -61,15 +61,15 @@ export class Intake {
   /** This node's registration of the bridge as a sink. */
   #sinkRegistration: Claim | undefined;
 
-  constructor(file: BridgeFile, parts: BridgeParts) {
+  constructor(file: BridgeFile, deps: RunningBridgeDeps) {
     this.#file = file;
-    this.#parts = parts;
-    this.#deliveries = new Deliveries(parts);
-    this.#echoes = new Echoes(parts);
+    this.#deps = deps;
+    this.#deliveries = new Deliveries(deps);
+    this.#echoes = new Echoes(deps);
   }
 
   /** Switches to a new version of the file. Events that both versions forward are not missed. */
-  async use(file: BridgeFile): Promise<void> {
+  async applyFile(file: BridgeFile): Promise<void> {
     const patterns = [...new Set(file.forwards.flatMap((forward) => forward.patterns.map(({ text }) => text)))];
     if (patterns.length === 0 || file.intake !== this.#file.intake) {
       this.#subscription?.stop();
@@ -78,7 +78,7 @@ export class Intake {
     this.#file = file;
     this.#forwards = new Forwards(file.forwards);
     if (patterns.length === 0) return this.withdraw();
-    const { bus, logger, name, claims } = this.#parts;
+    const { bus, logger, name, sinkRegistry: claims } = this.#deps;
     const group = `bridge-${name}-${file.intake}`;
     this.#subscription?.update(patterns);
     this.#subscription ??= bus.subscribe(patterns, (event) => this.#onEvent(event, busArrival), {
@@ -89,12 +89,12 @@ export class Intake {
       onGap: ({ node }) => this.#onGap(node),
     });
     const take = (event: SinkEvent): Promise<unknown> | undefined =>
-      this.#onEvent({ ...event, captures: {} }, { keptId: event.id });
+      this.#onEvent({ ...event, captures: {} }, { stableId: event.id });
     // If a sink is stuck, the cluster may store its reports in a separate backlog stream, and acknowledge them from
-    // there. The internal bridge of the device history, the only one with `endState`, does not allow that. Before a
+    // there. The internal bridge of the device history, the only one with `connectorState`, does not allow that. Before a
     // query or a removal, the history waits until the bridge's queue is sent, and that would miss the reports in a
     // backlog.
-    const takesBacklog = file.endState === undefined || undefined;
+    const takesBacklog = file.connectorState === undefined || undefined;
     this.#sinkRegistration = claims?.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });
     await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
       logger.info('a node does not know a new bridge yet', { bridge: name, error });
@@ -121,7 +121,7 @@ export class Intake {
    * the same id until the queue has stored it, regardless of `ack`.
    */
   async send(topic: string, value: unknown, options: BridgeSendOptions, isDurable: boolean): Promise<void> {
-    const { self, clock, name } = this.#parts;
+    const { self, clock, name } = this.#deps;
     if (this.#file.forwards.length === 0) {
       throw new ClusterError('not-found', `bridge ${name} cannot send: add an item to its forwards`);
     }
@@ -130,7 +130,7 @@ export class Intake {
     else headers[idHeader] = options.id;
     const event = { topic, value, headers, source: self, captures: {} };
     if (isDurable) {
-      return void (await this.#enqueue(event, { sent: options, keptId: options.id ?? this.#parts.newId() }));
+      return void (await this.#enqueue(event, { sent: options, stableId: options.id ?? this.#deps.newId() }));
     }
     const acknowledged = this.#enqueue(event, { sent: options });
     // The wait for a receipt has its own deadline.
@@ -151,23 +151,27 @@ export class Intake {
 
   /** Waits until the events accepted so far have reached their queues. Resolves with false on timeout. */
   flush(timeoutMs: number): Promise<boolean> {
-    return endsInTime(this.#parts.clock, timeoutMs, Promise.all(this.#writers.map((writer) => writer.flushed())));
+    return endsInTime(
+      this.#deps.clock,
+      timeoutMs,
+      Promise.all(this.#writers.map((writer) => writer.awaitCurrentWrites())),
+    );
   }
 
   /** Stops accepting events, and waits briefly for the accepted ones to be stored. */
   async stop(): Promise<void> {
-    const { clock, logger, intake, name: bridge } = this.#parts;
+    const { clock, logger, intake, name: bridge } = this.#deps;
     this.#subscription?.stop();
     this.#sinkRegistration?.release();
     this.#echoes.stop();
-    await within(clock, 3000, Promise.all(this.#writers.map((writer) => writer.drained()))).catch(() => {
+    await within(clock, 3000, Promise.all(this.#writers.map((writer) => writer.awaitAllWrites()))).catch(() => {
       logger.error('a bridge stops with messages that have not reached its queue', { bridge, count: intake.arriving });
     });
     for (const writer of this.#writers) writer.stop();
   }
 
   /** Rejects all senders that are waiting for delivery, because no more receipts will come. */
-  abandon(): void {
+  rejectDeliveryWaiters(): void {
     this.#deliveries.abandon();
   }
 
@@ -177,14 +181,14 @@ export class Intake {
    */
   #onEvent(event: BusEvent, arrival: Arrival): Promise<unknown> | undefined {
     const from = event.headers[fromHeader];
-    if (from === undefined || from !== loopMark(this.#parts.name, event.topic)) return this.#enqueue(event, arrival);
-    this.#parts.intake.looped += 1;
+    if (from === undefined || from !== loopMark(this.#deps.name, event.topic)) return this.#enqueue(event, arrival);
+    this.#deps.intake.looped += 1;
     return undefined;
   }
 
   #enqueue(event: BusEvent, arrival: Arrival): Promise<unknown> | undefined {
     if (readHops(event.headers).length >= this.#file.hopsMax) {
-      const { intake, log, name: bridge } = this.#parts;
+      const { intake, log, name: bridge } = this.#deps;
       intake.looped += 1;
       log.warn('a message has passed too many bridges: remove the loop, or raise hops_max', {
         bridge,
@@ -206,17 +210,17 @@ export class Intake {
     event: BusEvent,
     match: Match,
     index: number,
-    { sent, keptId }: Arrival,
+    { sent, stableId: keptId }: Arrival,
   ): Promise<unknown> | undefined {
-    const { queues, newId } = this.#parts;
+    const { queues, newId } = this.#deps;
     const { topic, source } = event;
     try {
       const mayBeRetried = keptId !== undefined;
       const id = mayBeRetried ? `${keptId}-${index}` : newId();
       if (this.#isFilteredOut(event, match, id, sent !== undefined)) return undefined;
       const key = sent?.key;
-      const { parts } = this.#file;
-      const part = parts === 1 ? 0 : hashText(key ?? findKey(event, match, id)) % parts;
+      const { parts: partCount } = this.#file;
+      const part = partCount === 1 ? 0 : hashText(key ?? findKey(event, match, id)) % partCount;
       const isReport = mayBeRetried && sent === undefined;
       const awaitsDelivery = !isReport && this.#file.ack === 'delivered';
       const kind = sent === undefined ? 'event' : 'sent';
@@ -225,8 +229,8 @@ export class Intake {
       const mark = routeMarkToString({
         kind,
         index,
-        waiter: awaitsDelivery ? this.#parts.self : '',
-        among: match.among,
+        waitingNode: awaitsDelivery ? this.#deps.self : '',
+        routeFingerprints: match.routeFingerprints,
       });
       // Remove the header with which this cluster orders the reports of a device, because it means nothing to the
       // server. If the publisher has set a route header, it is overwritten.
@@ -253,16 +257,16 @@ export class Intake {
 
   /** True if the forward's condition or echo detection rejects the event, which is then counted. */
   #isFilteredOut(event: BusEvent, match: Match, id: string, isSent: boolean): boolean {
-    const { intake } = this.#parts;
+    const { intake } = this.#deps;
     if (match.forward.where?.(toEvent(event, match, id)) === false) intake.filtered += 1;
-    else if (!isSent && this.#echoes.has(this.#file, event, match)) intake.looped += 1;
+    else if (!isSent && this.#echoes.isEcho(this.#file, event, match)) intake.looped += 1;
     else return false;
     return true;
   }
 
   #writerOf(part: number): QueueWriter {
     while (this.#writers.length <= part) {
-      this.#writers.push(new QueueWriter(queueName(this.#file.name, this.#writers.length), this.#parts));
+      this.#writers.push(new QueueWriter(queueName(this.#file.name, this.#writers.length), this.#deps));
     }
     return must(this.#writers[part], 'the writer of a part');
   }
@@ -277,7 +281,7 @@ export class Intake {
     const acknowledged = this.#acknowledge(id, stored);
     // Avoid an unhandled rejection: the promise is only awaited if the queue responds in time.
     acknowledged?.catch(() => undefined);
-    if (!(await endsInTime(this.#parts.clock, Math.min(ackTimeoutMs, durableWaitMaxMs), stored))) {
+    if (!(await endsInTime(this.#deps.clock, Math.min(ackTimeoutMs, durableWaitMaxMs), stored))) {
       throw new ClusterError('unavailable', `the queue of bridge ${name} has not stored the message yet`);
     }
     await acknowledged;
@@ -300,7 +304,7 @@ export class Intake {
    * bridge as a sink and not through the bus.
    */
   #onGap(node: string): void {
-    const { log, sinks, name: bridge } = this.#parts;
+    const { log, durablePublisher: sinks, name: bridge } = this.#deps;
     const warning = `events of node ${node} may have been lost on their way to this node`;
     const exception =
       ', but no acknowledged report of a device if all nodes have a data directory and the option copies';
@@ -308,7 +312,7 @@ export class Intake {
   }
 
   #recordMissed(count: number, reason: string): void {
-    const { intake, log, name: bridge } = this.#parts;
+    const { intake, log, name: bridge } = this.#deps;
     intake.missed += count;
     log.warn('a bridge misses events', { bridge, reason });
   }

@@ -104,7 +104,7 @@ export class NodeBridges {
     checkRunning(node);
     const existing = this.#running.get(file.name);
     try {
-      await (existing?.bridge ?? this.#add(file)).use(file);
+      await (existing?.bridge ?? this.#add(file)).applyFile(file);
     } catch (error) {
       if (existing === undefined) await this.stop(file.name);
       throw error;
@@ -120,7 +120,7 @@ export class NodeBridges {
     if (reason === 'moved') intake?.handOver();
     // A bridge is registered as a sink, for which the acknowledgements of device reports wait. Deleting it removes that
     // registration for all nodes, and otherwise only this node's is withdrawn.
-    const sinkRemoved = reason === 'deleted' ? this.#shared.claims?.remove('bridge', name) : intake?.withdraw();
+    const sinkRemoved = reason === 'deleted' ? this.#shared.sinkRegistry?.remove('bridge', name) : intake?.withdraw();
     await Promise.all([sinkRemoved, this.stop(name)]);
   }
 
@@ -208,16 +208,16 @@ function createBridgeDeps({ node, streams, secrets }: NodeBridgesDeps, peers: Br
     queues: createQueues(streams),
     preferAsLeader: (queue) =>
       streams.local === undefined ? () => undefined : streams.parts.directory.preferAsLeader(queue),
-    sinks: durablePublisherOf(node),
-    claims: nodeSinksOf(node),
+    durablePublisher: durablePublisherOf(node),
+    sinkRegistry: nodeSinksOf(node),
     clock,
     random: random.fork('bridges'),
     logger,
-    concerns: healthOf(node),
+    nodeHealth: healthOf(node),
     isIsolated: isIsolated(node),
     canPublish: watchStartup(node),
     untilStarted: (timeoutMs) => waitUntil(clock, timeoutMs, isStarted, (listener) => node.startup.listen(listener)),
-    others: peers,
+    otherBridges: peers,
     newId: () => `${prefix}${(count += 1)}`,
     sendReceipts: (to, name, receipts) => peers.sendReceipts(to, name, receipts),
     fetchWriteError: async (name) => (await peers.info(name)).trouble,

@@ -22,7 +22,7 @@ const list = defineWire(service, 'list', call<BridgePage, readonly BridgeInfo[]>
 const singleBridge = {
   input: fields({ name: required('the bridge') }),
   // Converts the input to the argument of the method, which is only the name.
-  send: ({ name }: { readonly name: string }) => name,
+  toMethodInput: ({ name }: { readonly name: string }) => name,
 };
 const bridgeChange = {
   ...singleBridge,
@@ -68,7 +68,7 @@ export const operations = [
   defineCommand({
     usage: 'bridge test <file>',
     summary: 'test the connection to each server of the bridges in a file, without writing anything',
-    run: async ({ call: callMethod, print, variable, timeoutMs }, { file }) => {
+    run: async ({ call: callMethod, print, readEnv: variable, timeoutMs }, { file }) => {
       const { readResourceFiles } = await import('../../state/resources/api/resource-files.js');
       const sources = await readResourceFiles([file], variable('SCALEBUS_CODE_KEY'));
       const results = await callMethod(test, sources, { timeoutMs: Math.max(timeoutMs, 30_000) });

@@ -4,12 +4,18 @@ import { Listeners, type Unlisten } from '../../base/listeners.js';
 import { Alarm } from '../../base/time/alarm.js';
 import { waitUntil, within } from '../../base/time/waiting.js';
 import { readRouteMark } from './machine/marks.js';
-import { notePastForwards } from './machine/past-forwards.js';
+import { updatePastForwards } from './machine/past-forwards.js';
 import { type Progress, progressToBytes, type SendProgress } from './machine/progress.js';
 import type { BridgePartInfo, BridgeState } from './api.js';
 import type { WaitingRetained, WantedRetained } from './api/bridge.js';
 import type { StreamEvent } from '../../state/streams/api.js';
-import { type BridgeParts, type FoundRetained, type QueueLeader, queueName, type QueueState } from './bridge-parts.js';
+import {
+  type RunningBridgeDeps,
+  type FoundRetained,
+  type QueueLeader,
+  queueName,
+  type QueueState,
+} from './bridge-parts.js';
 import { DeadLetters } from './dead-letters.js';
 import type { ConnectorStateOwner } from './connector-state.js';
 import type { BridgeFile } from './file/read-bridge.js';
@@ -18,7 +24,13 @@ import type { PartialLag } from '../../host/lags.js';
 import { findRetainedOfOthers } from './retained-of-others.js';
 import { Sender } from './sender.js';
 import { ServerLinks } from './server-links.js';
-import { type Backlog, findWaitingRetained, joinWaiting, oldestOf, readRetained } from './waiting-retained.js';
+import {
+  type QueueView,
+  findWaitingRetained,
+  joinWaiting,
+  firstUnfinishedOf,
+  readRetained,
+} from './waiting-retained.js';
 
 /** How far a queue has been sent. */
 export interface SentState {
@@ -77,14 +89,14 @@ export class PartRunner {
   readonly leader: QueueLeader;
   /** The index of this part within the bridge. */
   readonly #part: number;
-  readonly #deps: BridgeParts;
+  readonly #deps: RunningBridgeDeps;
   readonly #deadLetters: DeadLetters;
   readonly #sender: Sender;
   readonly #receiver: Receiver;
   readonly #alarm: Alarm;
   readonly #progressListeners = new Listeners<void>();
   /** Earliest time at which this node may take the lease. 0 if no other node held it last. */
-  readonly #leaseFromMs: number;
+  readonly #leaseAllowedFromMs: number;
   /** Expiry of the lease. Only used for a strict queue. */
   #leaseUntilMs = 0;
   /**
@@ -99,7 +111,7 @@ export class PartRunner {
   #lastHealthyMs = 0;
   #clearWarning: (() => void) | undefined;
   /** Number of unfinished spans and connector keys at the last save, as a measure of the size of the progress. */
-  #openSpans = 0;
+  #progressSize = 0;
   /** True if the progress may differ from what was last saved. */
   #isChanged = true;
   #isSaving = false;
@@ -109,7 +121,7 @@ export class PartRunner {
   /** Starts the part immediately. */
   constructor(
     file: BridgeFile,
-    deps: BridgeParts,
+    deps: RunningBridgeDeps,
     { part, leader }: { readonly part: number; readonly leader: QueueLeader },
     progress: Progress,
   ) {
@@ -126,12 +138,12 @@ export class PartRunner {
       deadLetter: (message, reason, text) => this.#sender.deadLetterConfirmed(message, reason, text),
       countLost: (count) => this.#sender.countDropped('queue-limit', count),
     };
-    // The stored progress has the connector's state in `endState`, and the delivery count at that time in `endStateAt`.
+    // The stored progress has the connector's state in `connectorState`, and the delivery count at that time in `endStateAt`.
     // If that count differs from `delivered`, an earlier release has delivered messages since, without updating the
     // state.
-    file.endState?.load(progress.endState, owner, progress.endStateAt !== progress.delivered);
+    file.connectorState?.load(progress.endState, owner, progress.endStateAt !== progress.delivered);
     // `progress.node` is the last holder of the lease, or '' if there has been none.
-    this.#leaseFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + checkIntervalMs;
+    this.#leaseAllowedFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + checkIntervalMs;
     const dead = new DeadLetters(queueName(file.name, part), file.queue, deps);
     this.#deadLetters = dead;
     this.#receiver = new Receiver(file, deps, dead, progress.origin);
@@ -140,9 +152,9 @@ export class PartRunner {
     const onProgress = (): void => {
       this.#isChanged = true;
       this.#progressListeners.tell();
-      this.#alarm.set(clock.now() + Math.min(checkIntervalMs, saveDelayMs + this.#openSpans / spansPerMs));
+      this.#alarm.set(clock.now() + Math.min(checkIntervalMs, saveDelayMs + this.#progressSize / spansPerMs));
     };
-    this.#sender = new Sender(file, { ...deps, leader, dead, findLinks, onProgress }, progress);
+    this.#sender = new Sender(file, { ...deps, leader, deadLetters: dead, findLinks, onProgress }, progress);
     this.#check();
   }
 
@@ -184,7 +196,7 @@ export class PartRunner {
     return {
       node: this.#deps.self,
       part: this.#part,
-      oldest: oldestOf(this.#sender.window.progress()),
+      oldest: firstUnfinishedOf(this.#sender.window.progress()),
       end: this.leader.log.end,
       // Another bridge reads this state to wait for this queue. It may be connected already while this bridge is still
       // in its reconnect backoff, so the time without progress that it must tolerate includes that backoff.
@@ -207,7 +219,7 @@ export class PartRunner {
     const excluded = excludedKeys();
     const [from, waitingKeys] = [
       window.findOldest(excluded),
-      [...new Set([...excluded, ...(this.file.endState?.keys ?? [])])],
+      [...new Set([...excluded, ...(this.file.connectorState?.keys ?? [])])],
     ];
     if (from >= end) return { untilMs: Infinity, waitingKeys };
     const reader = this.leader.read(from);
@@ -220,12 +232,12 @@ export class PartRunner {
   /** Finds the queued retained messages for another bridge that is about to subscribe to these filters. */
   async readRetained(filters: readonly string[], cancel: CancelToken): Promise<FoundRetained | undefined> {
     const selector = this.file.connector.selectRetained?.(filters);
-    return selector && readRetained(this.#backlog(), selector, cancel, topicCharsMax);
+    return selector && readRetained(this.#toQueueView(), selector, cancel, topicCharsMax);
   }
 
   /** Moves the oldest failing message to the dead letters. Resolves with the number of skipped messages. */
   async skip(): Promise<number> {
-    const { endState } = this.file;
+    const { connectorState: endState } = this.file;
     // Exclude keys with unfinished connector work: a message that only waits for that work is not the cause.
     if (!(await this.#sender.deadLetterOldest(new Set(endState?.keys))) && !(await endState?.skip())) return 0;
     await this.#save();
@@ -288,7 +300,7 @@ export class PartRunner {
     if (this.#isStopped) throw new ClusterError('unavailable', `bridge ${name} has moved or changed: replay again`);
   }
 
-  get #hasBacklog(): boolean {
+  get #hasUnfinishedMessages(): boolean {
     const { waiting, inFlight } = this.#sender.window.counters(this.leader.log.end);
     return waiting + inFlight > 0;
   }
@@ -299,16 +311,16 @@ export class PartRunner {
     // The window has an error while the server keeps rejecting the messages for some destination or key.
     const { trouble } = this.#sender.window;
     if (links === undefined) return undefined;
-    if (!this.#hasBacklog) return links.failover.active === undefined ? links.lastError : undefined;
+    if (!this.#hasUnfinishedMessages) return links.failover.active === undefined ? links.lastError : undefined;
     return trouble === undefined ? links.lastError : this.file.secrets.describe(trouble);
   }
 
   /** Raises or clears the warning that `scalebus status` shows while messages wait and cannot be written. */
   #updateWarning(): void {
-    const { clock, concerns, name } = this.#deps;
+    const { clock, nodeHealth: concerns, name } = this.#deps;
     if (this.#findWriteError() === undefined) this.#lastHealthyMs = clock.now();
     const writeError = this.lastingWriteError;
-    if (writeError === undefined || !this.#hasBacklog) return this.#clearWarning?.();
+    if (writeError === undefined || !this.#hasUnfinishedMessages) return this.#clearWarning?.();
     this.#clearWarning = concerns.raise({
       check: 'bridge',
       kind: 'stopped',
@@ -335,20 +347,20 @@ export class PartRunner {
   async #save(): Promise<void> {
     const { clock, self } = this.#deps;
     const beganMs = clock.now();
-    if (beganMs >= this.#leaseFromMs) this.#progress = { ...this.#progress, node: self };
+    if (beganMs >= this.#leaseAllowedFromMs) this.#progress = { ...this.#progress, node: self };
     const sendProgress = this.#sender.window.progress();
-    const { endState } = this.file;
-    this.#openSpans = sendProgress.open.length + (endState?.keys.length ?? 0);
+    const { connectorState: endState } = this.file;
+    this.#progressSize = sendProgress.open.length + (endState?.keys.length ?? 0);
     // `open` has the ranges `[first, next)` of unfinished records before the send `position`.
     const firstUnfinished = sendProgress.open[0]?.[0] ?? sendProgress.position;
     // Remember earlier versions of the bridge's `forwards` for as long as records that were queued under them remain.
-    const past = notePastForwards(this.#progress.past ?? [], this.file.forwards, {
+    const past = updatePastForwards(this.#progress.past ?? [], this.file.forwards, {
       needed: firstUnfinished,
       end: this.leader.log.next,
     });
-    const connectorState = endState?.toStored();
-    const endStateAt = connectorState === undefined ? undefined : sendProgress.delivered;
-    const progress = { ...this.#progress, ...sendProgress, past, endState: connectorState, endStateAt };
+    const storedConnectorState = endState?.toStored();
+    const endStateAt = storedConnectorState === undefined ? undefined : sendProgress.delivered;
+    const progress = { ...this.#progress, ...sendProgress, past, endState: storedConnectorState, endStateAt };
     this.#isChanged = false;
     try {
       await this.leader.saveProgress(progressToBytes(progress));
@@ -360,7 +372,7 @@ export class PartRunner {
     }
     if (!this.#isLeader()) return;
     this.leader.log.trim(firstUnfinished);
-    if (beganMs >= this.#leaseFromMs) this.#leaseUntilMs = beganMs + leaseMs;
+    if (beganMs >= this.#leaseAllowedFromMs) this.#leaseUntilMs = beganMs + leaseMs;
     this.#connectOrClose();
     this.#sender.run();
   }
@@ -403,9 +415,9 @@ export class PartRunner {
     });
   }
 
-  #backlog(): Backlog {
+  #toQueueView(): QueueView {
     const progress = (): SendProgress => this.#sender.window.progress();
-    return { file: this.file, parts: this.#deps, leader: this.leader, past: this.#progress.past, progress };
+    return { file: this.file, deps: this.#deps, leader: this.leader, pastForwards: this.#progress.past, progress };
   }
 
   /**
@@ -414,13 +426,13 @@ export class PartRunner {
    */
   async #findRetained(selector: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined> {
     const { file } = this;
-    const { place } = file;
+    const { serverId: place } = file;
     const { filters } = selector;
     const [ofThisQueue, ofOtherBridges] = await Promise.all([
-      file.forwards.length === 0 ? undefined : findWaitingRetained(this.#backlog(), selector, cancel),
+      file.forwards.length === 0 ? undefined : findWaitingRetained(this.#toQueueView(), selector, cancel),
       place === undefined || filters === undefined
         ? []
-        : findRetainedOfOthers({ file, parts: this.#deps, place, filters, cancel }),
+        : findRetainedOfOthers({ file, deps: this.#deps, serverId: place, filters, cancel }),
     ]);
     return joinWaiting(ofThisQueue === undefined ? ofOtherBridges : [ofThisQueue, ...ofOtherBridges]);
   }

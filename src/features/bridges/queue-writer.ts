@@ -2,7 +2,7 @@ import { ClusterError, type ErrorCode, withoutCode } from '../../base/errors.js'
 import { isBadMessage } from '../../base/failures.js';
 import { retryWhile } from '../../base/time/retry.js';
 import type { AppendQueue, AppendResult, NewRecord } from '../../state/streams/api/engine.js';
-import type { BridgeParts } from './bridge-parts.js';
+import type { RunningBridgeDeps } from './bridge-parts.js';
 
 type Results = readonly AppendResult[];
 
@@ -22,7 +22,7 @@ const refusalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['disk-full', 'd
  */
 export class QueueWriter {
   readonly #stream: string;
-  readonly #deps: BridgeParts;
+  readonly #deps: RunningBridgeDeps;
   readonly #queue: AppendQueue;
   #waitingCount = 0;
   #waitingBytes = 0;
@@ -36,10 +36,10 @@ export class QueueWriter {
   #clearWarning: (() => void) | undefined;
   #isStopped = false;
 
-  constructor(stream: string, parts: BridgeParts) {
+  constructor(stream: string, deps: RunningBridgeDeps) {
     this.#stream = stream;
-    this.#deps = parts;
-    this.#queue = parts.queues.createAppendQueue(stream, (records, send) => this.#store(records, send));
+    this.#deps = deps;
+    this.#queue = deps.queues.createAppendQueue(stream, (records, send) => this.#store(records, send));
   }
 
   /**
@@ -65,15 +65,15 @@ export class QueueWriter {
   }
 
   /** Resolves when all records written so far are stored or rejected. Later records are not awaited. */
-  async flushed(): Promise<void> {
+  async awaitCurrentWrites(): Promise<void> {
     await Promise.allSettled([this.#newest]);
   }
 
-  /** Like `flushed`, but also waits for records that are written in the meantime. */
-  async drained(): Promise<void> {
+  /** Like `awaitCurrentWrites`, but also waits for records that are written in the meantime. */
+  async awaitAllWrites(): Promise<void> {
     const newest = this.#newest;
-    await this.flushed();
-    if (this.#newest !== newest) await this.drained();
+    await this.awaitCurrentWrites();
+    if (this.#newest !== newest) await this.awaitAllWrites();
   }
 
   /** Stops retrying, which drops the records that are not stored yet. */
@@ -101,7 +101,7 @@ export class QueueWriter {
 
   /** Raises or clears the warning that `scalebus status` shows while the stream rejects records because of its disk. */
   #updateDiskWarning(refusals: readonly ClusterError[]): void {
-    const { concerns, name } = this.#deps;
+    const { nodeHealth: concerns, name } = this.#deps;
     const diskError = refusals.find(({ code }) => code === 'disk-full' || code === 'disk-failed');
     if (diskError === undefined || this.#isStopped) return this.#clearWarning?.();
     this.#clearWarning = concerns.raise({

@@ -19,15 +19,15 @@ import {
   routeMarkToString,
   withoutHeaders,
 } from './machine/marks.js';
-import { joinTraits } from './machine/past-forwards.js';
-import { followRoute } from './machine/route-traits.js';
+import { joinFingerprints } from './machine/past-forwards.js';
+import { findRouteAfterEdit } from './machine/route-traits.js';
 import { valueBytesMax } from '../../io/storage/machine/record-writer.js';
 import type { ReceivedMessage } from './api/bridge.js';
 import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.js';
 import type { Draft } from '../../cluster/bus/hooks.js';
 import type { DurablePublisher } from '../../state/sinks/api.js';
 import type { StreamEvent } from '../../state/streams/api.js';
-import type { BridgeParts } from './bridge-parts.js';
+import type { RunningBridgeDeps } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { mayEndOwnLoop, type Route } from './file/read-routes.js';
@@ -46,7 +46,7 @@ const retryDelayMaxMs = 2000;
  */
 const letterHeadersBytesMax = 32 * 1024;
 const letterBytesMax = valueBytesMax - 1024;
-const topicHeader = 'scalebus-remote-topic';
+const remoteTopicHeader = 'scalebus-remote-topic';
 
 /**
  * Publishes on the bus the messages that a bridge receives from the external server. Each part of the bridge (a queue
@@ -62,19 +62,19 @@ const topicHeader = 'scalebus-remote-topic';
  */
 export class Receiver {
   readonly #file: BridgeFile;
-  readonly #deps: BridgeParts;
+  readonly #deps: RunningBridgeDeps;
   readonly #deadLetters: DeadLetters;
   /**
    * The id of this bridge in the headers of the messages that it sends, by which it recognises them if they come back.
    */
   readonly #origin: string;
-  readonly #ids = new BoundedMap<string, true>(idsMax);
+  readonly #recentIds = new BoundedMap<string, true>(idsMax);
   readonly #serialize = createSerializer();
   #isStopped = false;
 
-  constructor(file: BridgeFile, parts: BridgeParts, dead: DeadLetters, origin: string) {
+  constructor(file: BridgeFile, deps: RunningBridgeDeps, dead: DeadLetters, origin: string) {
     this.#file = file;
-    this.#deps = parts;
+    this.#deps = deps;
     this.#deadLetters = dead;
     this.#origin = origin;
   }
@@ -91,11 +91,11 @@ export class Receiver {
     for (const letter of letters) {
       const { headers, value, key } = letter;
       // The subscriptions may have been edited since the letter was stored. Its mark has the fingerprints that they had
-      // then, and the index of the letter's own subscription, from which `followRoute` finds the current index. An
+      // then, and the index of the letter's own subscription, from which `findRouteAfterEdit` finds the current index. An
       // earlier release stored no fingerprints, and -1 marks a letter that must not be published.
-      const { index, among } = readRouteMark(headers);
+      const { index, routeFingerprints: among } = readRouteMark(headers);
       const route =
-        among === undefined || index < 0 ? index : followRoute(among.split(','), index, currentFingerprints);
+        among === undefined || index < 0 ? index : findRouteAfterEdit(among.split(','), index, currentFingerprints);
       if (route === undefined) {
         await this.#deadLetters.add(
           letter,
@@ -105,9 +105,9 @@ export class Receiver {
       }
       batch.push({
         route,
-        topic: headers[topicHeader] ?? '',
+        topic: headers[remoteTopicHeader] ?? '',
         payload: value instanceof Uint8Array ? value : new Uint8Array(0),
-        headers: withoutHeaders(headers, [routeHeader, topicHeader]),
+        headers: withoutHeaders(headers, [routeHeader, remoteTopicHeader]),
         ...(key === undefined ? {} : { key }),
       });
     }
@@ -127,21 +127,21 @@ export class Receiver {
   }
 
   async #processMessage(message: ReceivedMessage): Promise<void> {
-    const { received } = this.#deps;
+    const { received: counters } = this.#deps;
     const { topic, headers = {} } = message;
     // Only messages with the header `scalebus-id` are deduplicated. The ids that a server assigns are not used, because
     // the primary and a backup server could give the same id to different messages.
     const id = headers[idHeader] === undefined ? undefined : `${message.route} ${topic} ${headers[idHeader]}`;
     const route = this.#file.subscriptions[message.route];
-    if (route === undefined) received.filtered += 1;
-    else if (readHops(headers).includes(loopMark(this.#origin, topic))) received.looped += 1;
-    else if (id !== undefined && !this.#remember(id)) received.repeated += 1;
+    if (route === undefined) counters.filtered += 1;
+    else if (readHops(headers).includes(loopMark(this.#origin, topic))) counters.looped += 1;
+    else if (id !== undefined && !this.#remember(id)) counters.repeated += 1;
     else {
       try {
         const outcome = await this.#publish(route, message);
-        received[outcome] += 1;
+        counters[outcome] += 1;
       } catch (error) {
-        this.#ids.delete(id ?? '');
+        this.#recentIds.delete(id ?? '');
         this.#checkRunning();
         await this.#deadLetter(message, error);
       }
@@ -153,7 +153,7 @@ export class Receiver {
     const { self, name } = this.#deps;
     const { payload, key, unreadable } = message;
     if (unreadable !== undefined) throw new ClusterError('damaged', unreadable);
-    const headers = headersOf(message);
+    const headers = toBusHeaders(message);
     const decoded = route.decode === undefined ? payload : route.decode(payload);
     const event: BusEvent = {
       topic: message.topic,
@@ -172,7 +172,7 @@ export class Receiver {
     const defaultValue = topic.startsWith('/mqtt/') ? payload : decoded;
     const value = route.value === undefined ? defaultValue : route.value(event);
     const options = key === undefined ? { headers } : { headers, key };
-    const { sinks } = this.#deps;
+    const { durablePublisher: sinks } = this.#deps;
     if (sinks !== undefined && this.#file.ack !== 'received') {
       return (await this.#publishDurably(sinks, { topic, value, options })) > 0 ? 'published' : 'unheard';
     }
@@ -185,7 +185,7 @@ export class Receiver {
    * may go back, because the route has a condition and a mapping, and so may be a deliberate loop that ends by itself.
    */
   #findSourceServer(route: Route): string | undefined {
-    return mayEndOwnLoop(route) ? undefined : this.#file.place;
+    return mayEndOwnLoop(route) ? undefined : this.#file.serverId;
   }
 
   /**
@@ -237,19 +237,19 @@ export class Receiver {
     const { key, route, topic, payload } = message;
     // The message may have failed because of its headers, so only copy those that fit.
     let bytes = 0;
-    const fitting = Object.entries(headersOf(message))
+    const fitting = Object.entries(toBusHeaders(message))
       .filter((pair) => pair.every(fitsInHeader) && (bytes += utf8Length(pair.join(''))) <= letterHeadersBytesMax)
       .slice(0, headersMax - 1);
     // A truncated or unreadable message gets the route index -1, so a replay does not publish it.
     const isTruncated = payload.length > letterBytesMax;
-    const among = joinTraits(this.#file.subscriptions);
+    const among = joinFingerprints(this.#file.subscriptions);
     const mark = routeMarkToString({
       kind: 'received',
       index: isTruncated || message.unreadable !== undefined ? -1 : route,
-      waiter: '',
-      among,
+      waitingNode: '',
+      routeFingerprints: among,
     });
-    const headers = { ...Object.fromEntries(fitting), [routeHeader]: mark, [topicHeader]: topic.slice(0, 2048) };
+    const headers = { ...Object.fromEntries(fitting), [routeHeader]: mark, [remoteTopicHeader]: topic.slice(0, 2048) };
     const letter = {
       topic: `/bridge/${name}/received`,
       value: isTruncated ? payload.subarray(0, 1024) : payload,
@@ -266,8 +266,8 @@ export class Receiver {
 
   /** Records an id. Returns false if it is a duplicate. Very long ids are not recorded, to limit the memory use. */
   #remember(id: string): boolean {
-    if (this.#ids.has(id)) return false;
-    if (id.length <= 512) this.#ids.set(id, true);
+    if (this.#recentIds.has(id)) return false;
+    if (id.length <= 512) this.#recentIds.set(id, true);
     return true;
   }
 
@@ -276,7 +276,7 @@ export class Receiver {
   }
 }
 
-function headersOf({ id, headers }: ReceivedMessage): Record<string, string> {
+function toBusHeaders({ id, headers }: ReceivedMessage): Record<string, string> {
   const all: Record<string, string> = id === undefined ? { ...headers } : { [idHeader]: id, ...headers };
   // This header names the account whose quota is charged for a retained message. Another system must not choose one.
   if (all[retainerHeader] !== undefined) delete all[retainerHeader];

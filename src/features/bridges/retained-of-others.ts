@@ -7,15 +7,15 @@ import type { CancelToken } from '../../base/cancel.js';
 import { readField } from '../../base/errors.js';
 import { sleep } from '../../base/time/waiting.js';
 import type { WaitingRetained } from './api/bridge.js';
-import { type BridgeParts, type FoundRetained, type QueueState, queueName } from './bridge-parts.js';
+import { type RunningBridgeDeps, type FoundRetained, type QueueState, queueName } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { untilSent } from './waiting-retained.js';
 
-/** A bridge that is about to subscribe to `filters` on the server that `place` identifies. */
+/** A bridge that is about to subscribe to `filters` on the server that `serverId` identifies. */
 interface Requester {
   readonly file: BridgeFile;
-  readonly parts: BridgeParts;
-  readonly place: string;
+  readonly deps: RunningBridgeDeps;
+  readonly serverId: string;
   readonly filters: readonly string[];
   readonly cancel: CancelToken;
 }
@@ -27,8 +27,8 @@ const pollIntervalMs = 200;
  * for a bridge that does not respond.
  */
 export async function findRetainedOfOthers(requester: Requester): Promise<readonly WaitingRetained[]> {
-  const { file, parts, place } = requester;
-  const { others, untilStarted } = parts;
+  const { file, deps: parts, serverId: place } = requester;
+  const { otherBridges: others, untilStarted } = parts;
   // The bridges of a node start one after the other, so wait for the rest. One that has not started would be missed.
   await untilStarted(file.sendTimeoutMs);
   const names = others.names(place).filter((name) => name !== file.name);
@@ -47,11 +47,11 @@ async function queryBridge(requester: Requester, name: string): Promise<readonly
  * queue does not report while its node starts or its leader moves.
  */
 async function findQueues(requester: Requester, name: string): Promise<readonly QueueState[]> {
-  const { file, parts, place, cancel } = requester;
-  const { clock, others, queues } = parts;
+  const { file, deps: parts, serverId: place, cancel } = requester;
+  const { clock, otherBridges: others, queues } = parts;
   const untilMs = clock.now() + file.connectTimeoutMs;
   for (;;) {
-    const { states, isSender, errors } = await others.queues(name, place);
+    const { states, sendsToServer: isSender, errors } = await others.queues(name, place);
     let firstMissingPart = 0;
     while (states.some(({ part }) => part === firstMissingPart)) firstMissingPart += 1;
     const failure = isSender ? undefined : errors.find((error) => readField(error, 'code') !== 'not-found');
@@ -69,16 +69,16 @@ async function findQueues(requester: Requester, name: string): Promise<readonly 
 
 /** Finds the topics of the retained messages in one queue, with a promise that resolves once they are sent. */
 async function queryQueue(requester: Requester, name: string, queue: QueueState): Promise<WaitingRetained | undefined> {
-  const { file, parts, place, filters, cancel } = requester;
+  const { file, deps: parts, serverId: place, filters, cancel } = requester;
   let found: FoundRetained | undefined;
   try {
-    found = await parts.others.retained(name, queue, filters, file.sendTimeoutMs);
+    found = await parts.otherBridges.retained(name, queue, filters, file.sendTimeoutMs);
   } catch (error) {
     warnQueryFailed(requester, name, error);
   }
   if (found === undefined) return undefined;
   const findOldest = async (): Promise<number> =>
-    (await parts.others.queues(name, place)).states.find(({ part }) => part === queue.part)?.oldest ?? 0;
+    (await parts.otherBridges.queues(name, place)).states.find(({ part }) => part === queue.part)?.oldest ?? 0;
   const sent = untilSent(
     { parts, last: found.last, findOldest, pollIntervalMs, standstillMs: queue.standstillMs },
     cancel,
@@ -86,7 +86,7 @@ async function queryQueue(requester: Requester, name: string, queue: QueueState)
   return { topics: new Set(found.topics), isPartial: found.isPartial, sent };
 }
 
-function warnQueryFailed({ parts }: Requester, other: string, error: unknown): void {
+function warnQueryFailed({ deps: parts }: Requester, other: string, error: unknown): void {
   parts.log.warn('a bridge cannot ask another one for its retained messages, so older ones may replace them', {
     bridge: parts.name,
     other,

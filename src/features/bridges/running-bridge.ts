@@ -6,7 +6,7 @@ import { Alarm } from '../../base/time/alarm.js';
 import { sleep } from '../../base/time/waiting.js';
 import { toOrigin } from './machine/marks.js';
 import { bytesToProgress, fitProgress, initialProgress, type Progress } from './machine/progress.js';
-import { type BridgeDeps, type BridgeParts, type QueueLeader, queueName } from './bridge-parts.js';
+import { type BridgeDeps, type RunningBridgeDeps, type QueueLeader, queueName } from './bridge-parts.js';
 import { createNodeCounters, type NodeReport } from './bridge-reports.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Intake } from './intake.js';
@@ -30,7 +30,7 @@ const turnsMax = 5;
 export class RunningBridge {
   readonly intake: Intake;
   readonly runners: Map<number, PartRunner> = new Map();
-  readonly #deps: BridgeParts;
+  readonly #deps: RunningBridgeDeps;
   readonly #alarm: Alarm;
   readonly #unlisten: Unlisten;
   /**
@@ -63,7 +63,7 @@ export class RunningBridge {
   }
 
   /** Starts the first version of the file, or switches to a new one. */
-  async use(file: BridgeFile): Promise<void> {
+  async applyFile(file: BridgeFile): Promise<void> {
     const { queues, name } = this.#deps;
     if (queues.dataNodes().length === 0 && !queues.has(queueName(name, 0))) {
       throw new ClusterError(
@@ -72,7 +72,7 @@ export class RunningBridge {
       );
     }
     this.#file = file;
-    await Promise.all([this.intake.use(file), this.#reconcile()]);
+    await Promise.all([this.intake.applyFile(file), this.#reconcile()]);
   }
 
   report(): NodeReport {
@@ -97,7 +97,7 @@ export class RunningBridge {
     await Promise.all([...this.runners.values()].map((runner) => runner.stop()));
     this.runners.clear();
     for (const withdraw of this.#withdrawPreferences.splice(0)) withdraw();
-    this.intake.abandon();
+    this.intake.rejectDeliveryWaiters();
   }
 
   #reconcile(): Promise<unknown> {
@@ -106,7 +106,7 @@ export class RunningBridge {
   }
 
   async #reconcileAll(): Promise<void> {
-    const { queues, clock, concerns, log, name } = this.#deps;
+    const { queues, clock, nodeHealth: concerns, log, name } = this.#deps;
     // Queues left over from a version with more parts are still drained.
     let partCount = Math.max(this.#file.parts - 1, ...this.runners.keys()) + 1;
     while (queues.has(queueName(name, partCount))) partCount += 1;

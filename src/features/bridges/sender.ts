@@ -10,7 +10,7 @@ import { type DroppedMessage, SendWindow } from './machine/send-window.js';
 import type { BridgeFailure, BridgeMessage } from './api/bridge.js';
 import type { BridgeDropReason } from './api/bridge-results.js';
 import type { StreamEvent } from '../../state/streams/api.js';
-import type { BridgeParts, QueueLeader, Receipt } from './bridge-parts.js';
+import type { RunningBridgeDeps, QueueLeader, Receipt } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { toHeapBytes } from '../../base/heap-bytes.js';
@@ -18,10 +18,10 @@ import { findCodecQueue } from '../../io/codec/codec-queue.js';
 import { estimateRetainedBytes, Forwards, type Outgoing } from './forwards.js';
 import type { ServerLinks } from './server-links.js';
 
-export interface SenderParts extends BridgeParts {
+export interface SenderDeps extends RunningBridgeDeps {
   /** The queue, on the node that leads its stream. */
   readonly leader: QueueLeader;
-  readonly dead: DeadLetters;
+  readonly deadLetters: DeadLetters;
   /** `undefined` while this node may not send. */
   readonly findLinks: () => ServerLinks | undefined;
   readonly onProgress: () => void;
@@ -45,7 +45,7 @@ const retryDelayMs = 2000;
 export class Sender {
   readonly window: SendWindow<Outgoing>;
   readonly #file: BridgeFile;
-  readonly #deps: SenderParts;
+  readonly #deps: SenderDeps;
   /** The bridge's forwarding rules, which map a record to a message for the server. */
   readonly #forwards: Forwards;
   /** The id of this bridge in the headers of its messages, by which it recognises them if they come back. */
@@ -55,13 +55,13 @@ export class Sender {
   #isReading = false;
   #isStopped = false;
 
-  constructor(file: BridgeFile, parts: SenderParts, progress: Progress) {
+  constructor(file: BridgeFile, deps: SenderDeps, progress: Progress) {
     this.#file = file;
-    this.#deps = parts;
+    this.#deps = deps;
     this.#origin = progress.origin;
     this.#forwards = new Forwards(file.forwards, progress.past);
     this.window = new SendWindow(file.sending, progress);
-    this.#alarm = new Alarm(parts.clock, () => this.run());
+    this.#alarm = new Alarm(deps.clock, () => this.run());
   }
 
   /** Sends the batches that are due, and reads more records if the window has capacity. */
@@ -99,7 +99,7 @@ export class Sender {
    * is none.
    */
   async deadLetterOldest(excludedKeys: ReadonlySet<string>): Promise<boolean> {
-    const item = this.window.takeStuck(excludedKeys);
+    const item = this.window.takeOldestFailed(excludedKeys);
     if (item !== undefined) await this.#deadLetter({ item, reason: 'attempts', text: 'skipped on request' });
     return item?.stage === 'finished';
   }
@@ -110,10 +110,12 @@ export class Sender {
     reason: BridgeDropReason,
     text: string,
   ): Promise<void> {
-    const { dead, self: source } = this.#deps;
+    const { deadLetters: dead, self: source } = this.#deps;
     // The route header lets a replay find the message's forwarding rule again. No node waits for a receipt.
-    const among = this.#forwards.match(message.topic, true)[0]?.among;
-    const headers = { [routeHeader]: routeMarkToString({ kind: 'sent', index: 0, waiter: '', among }) };
+    const among = this.#forwards.match(message.topic, true)[0]?.routeFingerprints;
+    const headers = {
+      [routeHeader]: routeMarkToString({ kind: 'sent', index: 0, waitingNode: '', routeFingerprints: among }),
+    };
     await dead.add({ ...message, source, headers }, `${reason}: ${this.#file.secrets.describe(text)}`);
     this.countDropped(reason, 1);
   }
@@ -243,7 +245,7 @@ export class Sender {
   }
 
   async #deadLetter({ item, reason, text }: DroppedMessage<Outgoing>): Promise<void> {
-    const { dead, clock, log, name: bridge, onProgress } = this.#deps;
+    const { deadLetters: dead, clock, log, name: bridge, onProgress } = this.#deps;
     const failure = `${reason}: ${this.#file.secrets.describe(text)}`;
     const isNeeded = (): boolean => !this.#isStopped && item.stage !== 'finished';
     const onRetry = (error: unknown): void =>
@@ -264,7 +266,7 @@ export class Sender {
     const { sendReceipts, logger, name: bridge } = this.#deps;
     const byNode = new Map<string, Receipt[]>();
     for (const { record } of items) {
-      const { waiter } = readRouteMark(record.headers);
+      const { waitingNode: waiter } = readRouteMark(record.headers);
       if (waiter === '' || record.id === undefined) continue;
       const receipts = byNode.get(waiter) ?? [];
       byNode.set(waiter, receipts);

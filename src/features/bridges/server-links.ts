@@ -16,7 +16,7 @@ import type {
   WaitingRetained,
   WantedRetained,
 } from './api/bridge.js';
-import type { BridgeParts } from './bridge-parts.js';
+import type { RunningBridgeDeps } from './bridge-parts.js';
 import { StaleSessions } from './stale-sessions.js';
 import { traceBatch } from './send-spans.js';
 import type { BridgeFile } from './file/read-bridge.js';
@@ -42,14 +42,14 @@ export interface LinkOwner {
 }
 
 /** What the connector has last said that it is waiting for, such as a locked table. It is added to a timeout error. */
-interface Wait {
-  words?: string;
+interface WaitStatus {
+  description?: string;
 }
 
 /**
  * One link to a server, from the start of connecting until it closes. `inFlight` has its sends and deliveries in flight.
  */
-interface Attempt extends Wait {
+interface Attempt extends WaitStatus {
   readonly server: number;
   readonly cancel: CancelSource;
   readonly inFlight: Set<Promise<unknown>>;
@@ -58,7 +58,7 @@ interface Attempt extends Wait {
   hasSent?: boolean;
 }
 
-const closeMs = 1000;
+const closeTimeoutMs = 1000;
 const retryAfterMaxMs = 3_600_000;
 
 /** Returns the delay that a server has requested, or 0. */
@@ -82,7 +82,7 @@ function findRetryAfterMs(cause: unknown): number {
 export class ServerLinks {
   readonly failover: Failover;
   readonly #file: BridgeFile;
-  readonly #deps: BridgeParts;
+  readonly #deps: RunningBridgeDeps;
   readonly #owner: LinkOwner;
   readonly #alarm: Alarm;
   readonly #log: LimitedLog;
@@ -97,19 +97,19 @@ export class ServerLinks {
   };
   #attempt: Attempt | undefined;
   /** Number of consecutive links that failed after they had sent a batch. A usable response resets it. */
-  #failedSenders = 0;
+  #linksFailedAfterSending = 0;
   #lastError: string | undefined;
 
   /** Starts connecting immediately. */
-  constructor(file: BridgeFile, parts: BridgeParts, user: LinkOwner) {
+  constructor(file: BridgeFile, deps: RunningBridgeDeps, owner: LinkOwner) {
     this.#file = file;
-    this.#deps = parts;
-    this.#owner = user;
-    this.failover = new Failover(file.servers.length, file.failover, parts.random);
-    this.#log = new LimitedLog(parts.logger, parts.clock, 2 * file.servers.length);
+    this.#deps = deps;
+    this.#owner = owner;
+    this.failover = new Failover(file.servers.length, file.failover, deps.random);
+    this.#log = new LimitedLog(deps.logger, deps.clock, 2 * file.servers.length);
     this.#serialize = file.connector.probesInTurn === true ? createSerializer() : (task) => task();
-    this.#staleSessions = new StaleSessions(file, parts, (...args) => this.#endSession(...args), this.#serialize);
-    this.#alarm = new Alarm(parts.clock, () => this.#tick());
+    this.#staleSessions = new StaleSessions(file, deps, (...args) => this.#endSession(...args), this.#serialize);
+    this.#alarm = new Alarm(deps.clock, () => this.#tick());
     this.#tick();
   }
 
@@ -142,7 +142,7 @@ export class ServerLinks {
       onResponse(failures);
       // If the outcome of every message is unknown, the response does not show that the server works.
       if (failures[0]?.kind === 'unclear' && failures.length === batch.length) return;
-      this.#failedSenders = 0;
+      this.#linksFailedAfterSending = 0;
       this.#lastError = undefined;
     };
     this.#track(attempt, send());
@@ -175,12 +175,14 @@ export class ServerLinks {
     );
     if (this.#attempt !== attempt || attempt.isLeaving === true) return;
     logger.info('a bridge is connected', this.#logFields(server));
-    if (this.#failedSenders === 0) this.#lastError = undefined;
+    if (this.#linksFailedAfterSending === 0) this.#lastError = undefined;
     this.failover.connected(clock.now());
     this.#tick();
     this.#receive(attempt).catch((error: unknown) => this.#fail(attempt, error));
     this.#owner.onOpen();
-    if (this.#file.connector.endSession !== undefined) void this.#staleSessions.use(server, attempt.cancel);
+    if (this.#file.connector.endSession !== undefined) {
+      void this.#staleSessions.endSessionsBelow(server, attempt.cancel);
+    }
   }
 
   /** Ends the bridge's session on a server that it no longer uses. Resolves with true if there was one. */
@@ -223,10 +225,10 @@ export class ServerLinks {
       error,
     });
     this.#lastError = error;
-    if (attempt.hasSent === true) this.#failedSenders += 1;
+    if (attempt.hasSent === true) this.#linksFailedAfterSending += 1;
     // `Failover` retries a server immediately if its link was open for a while. A server that timed out, or that keeps
     // failing its batches, must not get that retry just because it was slow to fail.
-    const isUnresponsive = this.#failedSenders > 1 || readField(cause, 'code') === 'deadline-exceeded';
+    const isUnresponsive = this.#linksFailedAfterSending > 1 || readField(cause, 'code') === 'deadline-exceeded';
     this.failover.failed(this.#deps.clock.now(), error, isUnresponsive, findRetryAfterMs(cause));
     attempt.cancel.cancel();
     void this.#close(attempt);
@@ -251,7 +253,7 @@ export class ServerLinks {
 
   async #close({ link, cancel, server }: Attempt): Promise<void> {
     try {
-      if (link !== undefined) await within(this.#deps.clock, closeMs, link.close());
+      if (link !== undefined) await within(this.#deps.clock, closeTimeoutMs, link.close());
     } catch (error) {
       this.#deps.logger.debug('a link of a bridge did not close gracefully', {
         ...this.#logFields(server),
@@ -266,7 +268,7 @@ export class ServerLinks {
     const { clock } = this.#deps;
     const cancel = new CancelSource();
     const unlisten = this.#stopped.listen(() => cancel.cancel());
-    const wait: Wait = {};
+    const wait: WaitStatus = {};
     const probe = async (): Promise<undefined> => {
       const server = await this.#resolveServer(index);
       const context = this.#context(cancel, () => undefined, wait);
@@ -291,15 +293,16 @@ export class ServerLinks {
    * Limits the duration of `work`. `defaultMessage` begins the timeout error, unless the connector has described what it waits
    * for.
    */
-  #within<Value>(timeoutMs: number, work: Promise<Value>, wait: Wait, defaultMessage: string): Promise<Value> {
+  #within<Value>(timeoutMs: number, work: Promise<Value>, wait: WaitStatus, defaultMessage: string): Promise<Value> {
     return within(this.#deps.clock, timeoutMs, work, () => {
       const limit = `within ${timeoutMs} ms`;
-      const text = wait.words === undefined ? `${defaultMessage} ${limit}` : `no answer ${limit}: ${wait.words}`;
+      const text =
+        wait.description === undefined ? `${defaultMessage} ${limit}` : `no answer ${limit}: ${wait.description}`;
       return new ClusterError('deadline-exceeded', text);
     });
   }
 
-  #context(cancel: CancelToken, onLost: BridgeContext['onLost'], wait: Wait = {}): BridgeContext {
+  #context(cancel: CancelToken, onLost: BridgeContext['onLost'], wait: WaitStatus = {}): BridgeContext {
     const { clock, logger } = this.#deps;
     const { parts, connectTimeoutMs, sendTimeoutMs } = this.#file;
     const { part, origin, onRepeated } = this.#owner;
@@ -310,7 +313,7 @@ export class ServerLinks {
       return connection;
     };
     const findRetained: BridgeContext['findRetained'] = (selector) => this.#owner.findRetained(selector, cancel);
-    const onWait = (description: string): void => void (wait.words = description);
+    const onWait = (description: string): void => void (wait.description = description);
     return {
       clock,
       logger,

@@ -1,13 +1,13 @@
 import { CancelSource, type CancelToken } from '../../base/cancel.js';
 import type { Serializer } from '../../base/time/serializer.js';
 import { waitFor, within } from '../../base/time/waiting.js';
-import type { BridgeParts } from './bridge-parts.js';
+import type { RunningBridgeDeps } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 
 /**
- * Ends the session on the server with index `left` while `active` is in use. Resolves with true if there was a session.
+ * Ends the session on the server with index `stale` while `active` is in use. Resolves with true if there was a session.
  */
-export type EndSession = (left: number, active: number, cancel: CancelToken) => Promise<boolean>;
+export type EndSession = (stale: number, active: number, cancel: CancelToken) => Promise<boolean>;
 
 /** Maximum number of connections that a connector opens, one after the other, to end a session. It sets the timeout. */
 const connectionsMax = 7;
@@ -20,7 +20,7 @@ const probesBetween = 12;
  */
 export class StaleSessions {
   readonly #file: BridgeFile;
-  readonly #deps: BridgeParts;
+  readonly #deps: RunningBridgeDeps;
   readonly #endSession: EndSession;
   readonly #serialize: Serializer;
   /**
@@ -30,9 +30,9 @@ export class StaleSessions {
   /** Servers that this process has connected to. The first failure to end a session there is logged as a warning. */
   readonly #used = new Set<number>();
 
-  constructor(file: BridgeFile, parts: BridgeParts, end: EndSession, serialize: Serializer) {
+  constructor(file: BridgeFile, deps: RunningBridgeDeps, end: EndSession, serialize: Serializer) {
     this.#file = file;
-    this.#deps = parts;
+    this.#deps = deps;
     this.#endSession = end;
     this.#serialize = serialize;
     this.#serversWithSession = new Set(file.servers.keys());
@@ -42,7 +42,7 @@ export class StaleSessions {
    * Ends the sessions on all servers that rank below `active`, and retries until its link closes (`cancel`).
    * Higher-ranked servers keep their sessions, because the bridge returns to them for the messages that it has missed.
    */
-  async use(active: number, cancel: CancelToken): Promise<void> {
+  async endSessionsBelow(active: number, cancel: CancelToken): Promise<void> {
     this.#serversWithSession.add(active);
     this.#used.add(active);
     const listStale = (): readonly number[] => [...this.#serversWithSession].filter((server) => server > active);

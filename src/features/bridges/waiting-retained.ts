@@ -9,7 +9,7 @@ import { sleep } from '../../base/time/waiting.js';
 import { findCodecQueue } from '../../io/codec/codec-queue.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeMessage, WaitingRetained, WantedRetained } from './api/bridge.js';
-import type { BridgeParts, FoundRetained, QueueLeader } from './bridge-parts.js';
+import type { RunningBridgeDeps, FoundRetained, QueueLeader } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards } from './forwards.js';
 import type { Progress, SendProgress } from './machine/progress.js';
@@ -18,16 +18,16 @@ import type { Progress, SendProgress } from './machine/progress.js';
  * One queue of a bridge, with its send progress. `past` has the earlier versions of the bridge's `forwards`, under
  * which older records were queued.
  */
-export interface Backlog {
+export interface QueueView {
   readonly file: BridgeFile;
-  readonly parts: BridgeParts;
+  readonly deps: RunningBridgeDeps;
   readonly leader: QueueLeader;
-  readonly past: Progress['past'];
+  readonly pastForwards: Progress['past'];
   readonly progress: () => SendProgress;
 }
 
 interface Wait {
-  readonly parts: BridgeParts;
+  readonly parts: RunningBridgeDeps;
   /** The sequence of the last record to wait for. */
   readonly last: number;
   /** Returns the sequence of the first record that is not finished. */
@@ -45,14 +45,14 @@ const pollIntervalMs = 20;
  * Resolves with `undefined` if there are none.
  */
 export async function findWaitingRetained(
-  backlog: Backlog,
+  backlog: QueueView,
   selector: WantedRetained,
   cancel: CancelToken,
 ): Promise<WaitingRetained | undefined> {
   const found = await readRetained(backlog, selector, cancel);
   if (found === undefined) return undefined;
-  const { file, parts, progress } = backlog;
-  const findOldest = (): number => oldestOf(progress());
+  const { file, deps: parts, progress } = backlog;
+  const findOldest = (): number => firstUnfinishedOf(progress());
   const sent = untilSent(
     { parts, last: found.last, findOldest, pollIntervalMs, standstillMs: file.sendTimeoutMs },
     cancel,
@@ -65,12 +65,12 @@ export async function findWaitingRetained(
  * `isPartial` means that topics were omitted, and `last` is the sequence of the last selected message.
  */
 export async function readRetained(
-  backlog: Backlog,
+  backlog: QueueView,
   selector: WantedRetained,
   cancel: CancelToken,
   charsMax = Infinity,
 ): Promise<FoundRetained | undefined> {
-  const forwards = new Forwards(backlog.file.forwards, backlog.past);
+  const forwards = new Forwards(backlog.file.forwards, backlog.pastForwards);
   const topics = new Set<string>();
   let [last, chars, isPartial] = [0, 0, false];
   for await (const records of readWaiting(backlog, cancel)) {
@@ -78,7 +78,7 @@ export async function readRetained(
       // Skip the mapping of records that cannot be retained. With `isFlagAdded`, the bridge may set the retain flag
       // itself.
       if (!selector.isFlagAdded && record.headers['mqtt-retain'] !== '1') continue;
-      const message = await findMessage(backlog.parts.clock, forwards, record);
+      const message = await findMessage(backlog.deps.clock, forwards, record);
       if (message === undefined || !selector.has(message)) continue;
       last = record.sequence;
       if (topics.has(message.topic)) continue;
@@ -104,11 +104,14 @@ export function joinWaiting(all: readonly WaitingRetained[]): WaitingRetained | 
  * The first sequence that is not finished. All records before `position` are finished, except for the ranges
  * `[first, next)` in `open`.
  */
-export function oldestOf({ open, position }: SendProgress): number {
+export function firstUnfinishedOf({ open, position }: SendProgress): number {
   return open[0]?.[0] ?? position;
 }
 
-async function* readWaiting({ leader, progress }: Backlog, cancel: CancelToken): AsyncIterable<readonly StreamEvent[]> {
+async function* readWaiting(
+  { leader, progress }: QueueView,
+  cancel: CancelToken,
+): AsyncIterable<readonly StreamEvent[]> {
   const { open, position } = progress();
   const { end, first } = leader.log;
   let next = Math.max(first, open[0]?.[0] ?? position);

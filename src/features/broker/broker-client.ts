@@ -16,7 +16,7 @@ import type { Unlisten } from '../../base/listeners.js';
 import { majorityMs } from '../../base/time/cautious-time.js';
 import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient, GroupMember } from './broker-context.js';
-import { dropLostWill } from './capabilities.js';
+import { dropWillIfForbidden } from './capabilities.js';
 import { type ClientTerms, expiryToMs, writeDisconnect } from './client-terms.js';
 import { type ClientPartDeps, IncomingMessages, type PartOwner } from './incoming-messages.js';
 import { findPacketFiltersMax, SubscriptionRequests } from './subscription-requests.js';
@@ -31,17 +31,17 @@ import type { TopicMount } from './topic-mount.js';
 
 export interface BrokerClientDeps {
   readonly context: BrokerContext;
-  readonly connection: PacketConnection & Partial<Pick<BufferingConnection, 'skipTurns'>>;
+  readonly connection: PacketConnection & Partial<Pick<BufferingConnection, 'skipTenantWait'>>;
   /** The CONNECT packet, without user properties. */
   readonly connect: ConnectPacket;
   /** The user properties of the will, in packed form. */
-  readonly willPairs: PackedUserProperties | undefined;
+  readonly willUserProperties: PackedUserProperties | undefined;
   /** The parameters that were negotiated for this connection. */
   readonly terms: ClientTerms;
   /** The client's identity and permissions. */
   readonly principal: Principal;
   /** Wall-clock time at which the login expires. */
-  readonly untilMs: number | undefined;
+  readonly loginExpiresAtMs: number | undefined;
   readonly clientId: string;
   /** Charges the resources of this connection, such as memory, to its owner. */
   readonly holding: Holding;
@@ -81,15 +81,15 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   /** Set while reading is paused because the client exceeded its rate. */
   #cancelPause: CancelTimer | undefined;
   #cancelExpiry: CancelTimer | undefined;
-  #unlisten: Unlisten | undefined;
+  #unlistenRevocations: Unlisten | undefined;
   /** The client's session. Undefined until `open`. */
   #sessionEntry: SessionEntry | undefined;
-  /** The dependencies that `#incoming` and `#requests` share. */
+  /** The dependencies that `#incoming` and `#subscriptionRequests` share. */
   #partDeps: ClientPartDeps | undefined;
   #incoming: IncomingMessages | undefined;
-  #requests: SubscriptionRequests | undefined;
+  #subscriptionRequests: SubscriptionRequests | undefined;
   /** The latest re-authentication exchange. */
-  #exchange: AuthExchange | undefined;
+  #reauthentication: AuthExchange | undefined;
   #isClosed = false;
 
   constructor(deps: BrokerClientDeps) {
@@ -153,7 +153,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   get hasBacklog(): boolean {
     const { connection, context } = this.#deps;
     return (
-      connection.hasBacklog || (this.#sessionEntry !== undefined && context.unfinished.has(this.#sessionEntry.session))
+      connection.hasBacklog ||
+      (this.#sessionEntry !== undefined && context.unroutedQos0Senders.has(this.#sessionEntry.session))
     );
   }
 
@@ -168,8 +169,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   keepDevicesOnline(): (() => void) | undefined {
     // The next connection takes the devices over if it has the same client id, which a persistent session implies, or
     // if it subscribes to the devices' commands, as this one did.
-    const isRecognized = this.#sessionEntry?.isStored === true || this.#device?.takesCommands === true;
-    return isRecognized ? this.#device?.postponeEnd() : undefined;
+    const willReclaimDevices = this.#sessionEntry?.isStored === true || this.#device?.takesCommands === true;
+    return willReclaimDevices ? this.#device?.postponeEnd() : undefined;
   }
 
   isOpen(): boolean {
@@ -183,13 +184,13 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   /** Attaches the session, after CONNACK was sent. */
   open(entry: SessionEntry): void {
-    const { context, principal, untilMs } = this.#deps;
+    const { context, principal, loginExpiresAtMs: untilMs } = this.#deps;
     const { session } = entry;
     this.#sessionEntry = entry;
     session.attach(this, context.clock.now());
     context.onClient('connected', this);
     // The login or the deny list may have changed while the session was being opened.
-    this.#unlisten = principal.revoked.listen((revocation) => this.revoke(revocation));
+    this.#unlistenRevocations = principal.revoked.listen((revocation) => this.revoke(revocation));
     if (context.gate.denyList.denies(this)) this.revoke(denied);
     if (this.#isClosed) return;
     this.holding.allowClosing((why) => this.#closeForHeap(why));
@@ -236,7 +237,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     assert(entry !== undefined, 'a session before the first packet');
     return {
       context,
-      entry,
+      sessionEntry: entry,
       session: entry.session,
       terms,
       principal,
@@ -252,16 +253,20 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     };
   }
 
-  #openIncoming(): IncomingMessages {
+  #ensureIncoming(): IncomingMessages {
     return (this.#incoming ??= new IncomingMessages((this.#partDeps ??= this.#createPartDeps())));
   }
 
-  #openRequests(): SubscriptionRequests {
-    return (this.#requests ??= new SubscriptionRequests((this.#partDeps ??= this.#createPartDeps())));
+  #ensureSubscriptionRequests(): SubscriptionRequests {
+    return (this.#subscriptionRequests ??= new SubscriptionRequests((this.#partDeps ??= this.#createPartDeps())));
   }
 
   proceed(): void {
-    if (this.#cancelPause === undefined && this.#incoming?.isFull !== true && this.#requests?.isWaiting !== true) {
+    if (
+      this.#cancelPause === undefined &&
+      this.#incoming?.isFull !== true &&
+      this.#subscriptionRequests?.isWaiting !== true
+    ) {
       this.#deps.connection.proceed();
     }
   }
@@ -285,9 +290,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       const code = packet === 'malformed' ? codes.malformed : codes.protocolError;
       return this.violate(code, `a packet of type ${(bytes[0] ?? 0) >> 4} is ${packet}`);
     }
-    if (packet.kind === 'publish') return this.#openIncoming().onPublish(packet);
-    if (packet.kind === 'subscribe') return this.#openRequests().subscribe(packet);
-    if (packet.kind === 'unsubscribe') return this.#openRequests().unsubscribe(packet);
+    if (packet.kind === 'publish') return this.#ensureIncoming().onPublish(packet);
+    if (packet.kind === 'subscribe') return this.#ensureSubscriptionRequests().subscribe(packet);
+    if (packet.kind === 'unsubscribe') return this.#ensureSubscriptionRequests().unsubscribe(packet);
     if (packet.kind === 'pingreq') return this.send(pingresp);
     if ('packetId' in packet) return this.#onAcknowledgement(packet);
     return this.#onAuthOrDisconnect(packet);
@@ -295,21 +300,21 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   /** Receives the start of a packet that exceeds the size limit. */
   onLarge(start: Uint8Array): 'more' | 'stop' {
-    return this.#openIncoming().onLarge(start);
+    return this.#ensureIncoming().onLarge(start);
   }
 
-  onFault(error: 'malformed' | 'too-large'): void {
+  onFramingError(error: 'malformed' | 'too-large'): void {
     const code = error === 'malformed' ? codes.malformed : codes.tooLarge;
     this.violate(code, error === 'malformed' ? 'its bytes are not MQTT' : 'a packet is too large');
   }
 
-  onSilence(): void {
+  onIdleTimeout(): void {
     this.#end({ code: codes.keepAlive, why: 'it sent nothing for too long', how: this.isFull ? 'destroy' : 'end' });
   }
 
   onDrain(): void {
     this.#sessionEntry?.session.proceed(this.#deps.context.clock.now());
-    this.#requests?.proceed();
+    this.#subscriptionRequests?.proceed();
   }
 
   onClosed(): void {
@@ -339,9 +344,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   close(code: number, why: string, properties: Properties = {}): void {
     const { connection } = this.#deps;
     // Process the buffered packets now, rather than lose them because they wait for their tenant's time slice.
-    if (code === codes.takenOver) connection.skipTurns?.('takeover');
+    if (code === codes.takenOver) connection.skipTenantWait?.('takeover');
     if (code === codes.stopping || code === codes.useAnotherServer) {
-      connection.skipTurns?.('stop');
+      connection.skipTenantWait?.('stop');
       connection.dropBacklog();
     }
     if (!this.#isClosed && (code === codes.quota || code === codes.busy || code === codes.tooLarge)) {
@@ -356,7 +361,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
    * indefinitely.
    */
   #closeForHeap(why: string): void {
-    const { willPairs, connection, context, connect } = this.#deps;
+    const { willUserProperties: willPairs, connection, context, connect } = this.#deps;
     const dropsWill = willPairs?.isHeavy === true && connect.will !== undefined && !this.#isClosed;
     // A heavy will has large user properties. Decoding and publishing many of those would fill the heap even more.
     if (dropsWill) context.reports.add('willsDropped', this.clientId, `its will is heavy, and ${why}`);
@@ -373,8 +378,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     // `late` is set if this node has learned of the change with a delay. Unless this node checks the credentials itself
     // (`isCheckedHere`), the client may then have logged in after the change, and its session may be legitimate. In
     // that case the session is not ended here; the node that stores it decides.
-    const mayBeNew = late?.isCheckedHere === false;
-    if (!keepsSessions && !mayBeNew && this.#sessionEntry !== undefined) this.#sessionEntry.session.expiryMs = 0;
+    const mayPostdateChange = late?.isCheckedHere === false;
+    if (!keepsSessions && !mayPostdateChange && this.#sessionEntry !== undefined) {
+      this.#sessionEntry.session.expiryMs = 0;
+    }
     this.#end({ code: codes.notAuthorized, why, how: 'end', dropsWill: true });
   }
 
@@ -386,7 +393,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const clientProperties = terms.level === 5 ? this.#findClientProperties(delivery) : undefined;
     const omitTopic = clientProperties?.topicAlias !== undefined && clientProperties.isAliasKnown;
     const unmounted = mount === undefined ? message : mount.unmount(message);
-    const fields = { qos, packetId, dup, retain, own: clientProperties?.properties, omitTopic };
+    const fields = { qos, packetId, dup, retain, subscriberProperties: clientProperties?.properties, omitTopic };
     // A large packet is split into a prefix for this client and a tail that all subscribers share.
     const parts = splitPublish(terms.level, unmounted, fields, message);
     const isSent =
@@ -450,7 +457,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #onAcknowledgement(packet: AcknowledgePacket): 'more' | 'stop' {
     const { kind, packetId, code } = packet;
     // Packet ids above `packetIdMax` are reserved for device commands, which bypass the session.
-    if (kind === 'pubrel') this.#openIncoming().onPubrel(packetId);
+    if (kind === 'pubrel') this.#ensureIncoming().onPubrel(packetId);
     else if (kind === 'puback' && packetId > packetIdMax) {
       this.#device?.onPuback(packetId, code);
       this.onDrain();
@@ -458,7 +465,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       // The acknowledgement has freed a place within the client's Receive Maximum. Pending device commands get it
       // first.
       if (this.#device?.proceed() === true) this.onDrain();
-      else this.#requests?.proceed();
+      else this.#subscriptionRequests?.proceed();
     } else if (this.#sessionEntry?.session.hasSent(packetId) === true) {
       return this.violate(
         codes.protocolError,
@@ -491,8 +498,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #onAuth(packet: ReasonPacket): 'more' | 'stop' {
     const { context, connect, connection, clientId } = this.#deps;
     const { authMethod: method } = connect.properties;
-    if (this.#exchange?.onAuth(packet) === true) return 'more';
-    const isNew = packet.code === codes.authenticateAgain && this.#exchange?.isOver !== false;
+    if (this.#reauthentication?.onAuth(packet) === true) return 'more';
+    const isNew = packet.code === codes.authenticateAgain && this.#reauthentication?.isOver !== false;
     if (!isNew || method === undefined || packet.properties.authMethod !== method) {
       return this.violate(codes.protocolError, 'an AUTH packet that nobody waits for');
     }
@@ -502,7 +509,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     if (nextStep === undefined) {
       return this.violate(codes.authMethod, 'its authentication method is not known any more');
     }
-    this.#exchange = new AuthExchange({
+    this.#reauthentication = new AuthExchange({
       method,
       nextStep,
       send: (result) => this.send(result),
@@ -516,7 +523,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
         } else this.close(codes.notAuthorized, 'it did not authenticate again');
       },
     });
-    void this.#exchange.begin(packet.properties.authData);
+    void this.#reauthentication.begin(packet.properties.authData);
     return 'more';
   }
 
@@ -555,21 +562,21 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   #endWaits(): void {
     this.#incoming?.end();
-    this.#requests?.end();
-    for (const cancel of [this.#cancelPause, this.#cancelExpiry, this.#unlisten]) cancel?.();
+    this.#subscriptionRequests?.end();
+    for (const cancel of [this.#cancelPause, this.#cancelExpiry, this.#unlistenRevocations]) cancel?.();
   }
 
   #end({ code, why, how, properties = {}, dropsWill = false }: DisconnectOptions): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    const { connection, context, connect, willPairs, terms } = this.#deps;
+    const { connection, context, connect, willUserProperties: willPairs, terms } = this.#deps;
     const disconnectPacket = writeDisconnect(terms, code, why, properties);
     if (disconnectPacket !== undefined) connection.send(disconnectPacket);
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();
     this.#endWaits();
-    // `dropLostWill` returns true if the client has meanwhile lost the permission for the topic of its will.
-    const keepsWill = !dropsWill && !dropLostWill(this.#deps);
+    // `dropWillIfForbidden` returns true if the client has meanwhile lost the permission for the topic of its will.
+    const keepsWill = !dropsWill && !dropWillIfForbidden(this.#deps);
     const will = keepsWill ? unpackWill(connect.will, willPairs) : undefined;
     // The second argument is true if the client has sent a normal DISCONNECT, which has no `code` here and cancels the
     // will.

@@ -25,7 +25,7 @@ export interface BrokerContext {
   readonly limits: ResolvedBrokerLimits;
   readonly counters: BrokerCounters;
   /** Histogram of the time from a message to its acknowledgement. */
-  readonly acknowledgements: Latency | undefined;
+  readonly acknowledgementLatency: Latency | undefined;
   readonly traffic: Traffic;
   /** Counts, logs and records everything that the broker drops or refuses for a client. */
   readonly reports: ClientReports;
@@ -43,11 +43,11 @@ export interface BrokerContext {
    * The senders of QoS 0 messages that are accepted but not yet routed, including senders that have disconnected. Each
    * has at most one such message.
    */
-  readonly unfinished: Set<Pick<ClientInfo, 'clientId'>>;
+  readonly unroutedQos0Senders: Set<Pick<ClientInfo, 'clientId'>>;
   /** Number of incoming messages whose outcome is not known yet, including those of disconnected clients. */
-  readonly waiting: { count: number };
+  readonly pendingMessages: { count: number };
   /** Generates a client id for a client that did not send one. */
-  readonly drawClientId: () => string;
+  readonly generateClientId: () => string;
   /**
    * Opens the client's session, synchronously or later. The returned function MUST be called if the connection closes
    * before that.
@@ -59,7 +59,7 @@ export interface BrokerContext {
   ) => (() => void) | undefined;
   readonly leaveSession: (entry: SessionEntry, reason: string, keepsWill: boolean) => void;
   /** Invalidates cached routing decisions after the read permissions of a client have changed. */
-  readonly forgetReaders: () => void;
+  readonly invalidateRoutingCache: () => void;
   /** The retained messages for a new subscription, in pages. */
   readonly readRetained: (filter: string) => AsyncIterable<Iterable<Message>>;
   /** Called when a client has connected or disconnected. */

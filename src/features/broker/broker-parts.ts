@@ -47,8 +47,9 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
   // it has stored, such as publishing a will, and reaches the connections on this node, for example with a notice to
   // send a packet.
   const cluster: BrokerCluster = new BrokerCluster(deps, {
-    chooseMember: (text, message, except) => sharedRoutes.choose(text, message, [except]),
-    runJob: (job) => routes.runJob(job),
+    chooseMember: (sharedFilter, message, excludedClientId) =>
+      sharedRoutes.choose(sharedFilter, message, [excludedClientId]),
+    runJob: (job) => messageRoutes.runJob(job),
     onNotice: (notice) => sessions.onNotice(notice),
     connectionsOf: (slot) => sessions.connectionsOf(slot),
     onUnknown: (connection) => sessions.onUnknown(connection),
@@ -68,9 +69,9 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     publisherHeader: limits.publisherHeader,
     onRetained: (topic) => retained.onReplaced(topic),
     onFilter: (filter, change) => sysEvents.onFilter(filter, change),
-    onProgramMessage: (message) => void routes.takeFromBus(message),
+    onProgramMessage: (message) => void messageRoutes.routeFromBus(message),
   });
-  const audience = bus.forwarding?.audience;
+  const busSubscribers = bus.forwarding?.audience;
   const sessions: BrokerSessions = new BrokerSessions({
     clock,
     limits,
@@ -80,13 +81,13 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     busRoutes,
     events,
     // Detects messages that nobody would receive, so that they skip routing.
-    unheard:
-      audience &&
-      new NoSubscriberCheck({ clock, audience, durablePublisher: deps.durablePublisher, busRoutes, cluster }),
+    noSubscriberCheck:
+      busSubscribers &&
+      new NoSubscriberCheck({ clock, busSubscribers, durablePublisher: deps.durablePublisher, busRoutes, cluster }),
     // Controls how long a client's messages may wait to share a batch with others.
-    pace: deps.durablePublisher?.pace,
+    batching: deps.durablePublisher?.pace,
     // With replication, a QoS 2 message of a persistent session is acknowledged only after its job has published it.
-    awaitsJobs: deps.durablePublisher !== undefined,
+    qos2AwaitsSinks: deps.durablePublisher !== undefined,
     observer: {
       onDelivery: () => undefined,
       onEnded: () => undefined,
@@ -96,13 +97,16 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     // A handler on the bus may fail for a message. An MQTT 5 client then gets an error code. It is not made to resend,
     // because a message that always fails would block all its later ones. Older versions have no error codes, so
     // `resends` withholds the acknowledgement for a limited time, which makes the client resend.
-    publish: (message, level) =>
-      level === 5 ? routes.publish(message) : resends.mapOutcome(message, routes.publish(message)),
-    share: (text, message, tried) => void sharedRoutes.route(text, message, tried),
+    publish: (message, protocolVersion) =>
+      protocolVersion === 5
+        ? messageRoutes.publish(message)
+        : resends.mapOutcome(message, messageRoutes.publish(message)),
+    passToOtherMember: (sharedFilter, message, triedClientIds) =>
+      void sharedRoutes.route(sharedFilter, message, triedClientIds),
   });
   const sharedRoutes = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, reports });
   const direct = new DirectTopics({ bus, clock, reports, routes: cluster.routes, p2p: limits.p2p });
-  const routes = new MessageRoutes({
+  const messageRoutes = new MessageRoutes({
     ...deps,
     queueQos0: limits.queueQos0,
     cluster,

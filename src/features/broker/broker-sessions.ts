@@ -40,7 +40,7 @@ export interface OpenSessionRequest extends Pick<ConnectionRecord, 'user' | 'rem
    * Set if an external authorizer decides the client's permissions. It checks the subscriptions of a persistent session
    * before the client gets their messages.
    */
-  readonly asked?: AuthorizerPermissions | undefined;
+  readonly authorizerPermissions?: AuthorizerPermissions | undefined;
   /** Whether the client has already closed its side. A busy node may process that close much later. */
   readonly isClosing?: () => boolean;
 }
@@ -56,7 +56,7 @@ interface Connection {
   openCommand: OpenCommand;
   readonly client: SessionClient;
   /** The open session. Until it is open, a buffer for the notices from its slot. */
-  entry: SessionEntry | ConnectionNotice[];
+  entryOrNotices: SessionEntry | ConnectionNotice[];
   /** True if the connection closed before its CONNACK. */
   isAbandoned: boolean;
 }
@@ -111,7 +111,7 @@ export class BrokerSessions {
     const { cluster, clock } = this.#deps;
     const { clientId, user, remote, level, receiveMax, expiryMs } = request;
     const id = cluster.nextId() + tentativeSuffix;
-    const opening: OpenCommand = {
+    const openCommand: OpenCommand = {
       kind: 'open',
       clientId,
       connection: { id, node: cluster.peers.self, at: Math.floor(clock.wallMs()), user, remote, level, receiveMax },
@@ -120,7 +120,7 @@ export class BrokerSessions {
       expiryMs,
       will: request.will && toWillRecord(request.will, clientId),
     };
-    const connection: Connection = { openCommand: opening, client, entry: [], isAbandoned: false };
+    const connection: Connection = { openCommand: openCommand, client, entryOrNotices: [], isAbandoned: false };
     this.#sendOpen(connection, request, onOpened);
     return () => {
       connection.isAbandoned = true;
@@ -130,13 +130,13 @@ export class BrokerSessions {
 
   #sendOpen(connection: Connection, request: OpenSessionRequest, onOpened: OnOpened): void {
     const { cluster } = this.#deps;
-    const [{ openCommand }, { asked }] = [connection, request];
+    const [{ openCommand }, { authorizerPermissions: asked }] = [connection, request];
     const slot = cluster.slotOf(openCommand.clientId);
     this.#byId.set(openCommand.connection.id, connection);
     this.#bySlot[slot]?.add(openCommand);
     cluster.outbox.post([slot], openCommand, (response) => {
-      const proceed = (isPrepared: boolean): void =>
-        this.#awaitWill(connection, isPrepared ? response : { kind: 'done', code: codes.unavailable }, onOpened);
+      const proceed = (isAuthorizerOk: boolean): void =>
+        this.#awaitWill(connection, isAuthorizerOk ? response : { kind: 'done', code: codes.unavailable }, onOpened);
       // `takenOver` is the response to a tentative `open` if the client id already has a connection. If the session is
       // `opened` and the client has an authorizer, that must first decide on the stored subscriptions.
       if (response.kind === 'done' && response.code === codes.takenOver) {
@@ -163,7 +163,7 @@ export class BrokerSessions {
     // Discard the notices for the tentative id, because they may include an order to disconnect. From time to time, the
     // slot fetches this node's connections (`connectionsOf`) and disconnects those that it has not recorded, and it has
     // just declined to record this one.
-    connection.entry = [];
+    connection.entryOrNotices = [];
     if (connection.isAbandoned || !this.#mayWait) return this.#onOpened(connection, done(codes.unavailable), onOpened);
     this.#byId.delete(openCommand.connection.id);
     this.#bySlot[cluster.slotOf(openCommand.clientId)]?.delete(openCommand);
@@ -174,7 +174,7 @@ export class BrokerSessions {
   /** Called when the broker stops. From then on, sessions do not wait for other nodes. */
   endWaits(): void {
     this.#mayWait = false;
-    for (const connection of this.#waits.keys()) this.#endWait(connection);
+    for (const connectionId of this.#waits.keys()) this.#endWait(connectionId);
   }
 
   /**
@@ -182,19 +182,19 @@ export class BrokerSessions {
    * reconnects in time.
    */
   leave(entry: SessionEntry, reason: string, keepsWill: boolean): void {
-    const opening = this.#byId.get(entry.connection)?.openCommand;
-    if (opening === undefined) return;
-    // Flush the client's messages that wait for a batch (`pace`), so that the will does not overtake them.
-    this.#deps.pace?.hurry(opening.clientId);
-    this.#close(opening, entry.session.expiryMs, keepsWill);
+    const openCommand = this.#byId.get(entry.connection)?.openCommand;
+    if (openCommand === undefined) return;
+    // Flush the client's messages that wait for a batch (`batching`), so that the will does not overtake them.
+    this.#deps.batching?.hurry(openCommand.clientId);
+    this.#close(openCommand, entry.session.expiryMs, keepsWill);
     entry.end();
     // Publishes the events that the session has deferred, so that they precede `offline`.
-    entry.announce();
-    this.#deps.events.publish('offline', opening, { reason });
+    entry.publishSubscribedEvents();
+    this.#deps.events.publish('offline', openCommand, { reason });
   }
 
-  findSession(connection: string): ClientSession | undefined {
-    return this.#findEntry(connection)?.session;
+  findSession(connectionId: string): ClientSession | undefined {
+    return this.#findEntry(connectionId)?.session;
   }
 
   /** Lists this node's connections in a slot, so that the slot can compare them with its records. */
@@ -206,9 +206,9 @@ export class BrokerSessions {
   }
 
   /** Called when the slot has no record of this connection's client id. */
-  onUnknown(connection: string): void {
-    this.#endWait(connection);
-    this.#findEntry(connection)?.recordAgain();
+  onUnknown(connectionId: string): void {
+    this.#endWait(connectionId);
+    this.#findEntry(connectionId)?.recordAgain();
   }
 
   /** Adds the details of a clean session, which only this node knows. */
@@ -229,11 +229,15 @@ export class BrokerSessions {
    */
   deliver(id: string, message: Message, terms: DeliveryTerms): boolean {
     const connection = this.#byId.get(id);
-    if (connection === undefined || Array.isArray(connection.entry) || !connection.client.mayRead(message.topic)) {
+    if (
+      connection === undefined ||
+      Array.isArray(connection.entryOrNotices) ||
+      !connection.client.mayRead(message.topic)
+    ) {
       return false;
     }
-    if (terms.shared !== undefined && !connection.entry.session.subscriptions.has(terms.shared)) return false;
-    connection.entry.give(message, terms);
+    if (terms.shared !== undefined && !connection.entryOrNotices.session.subscriptions.has(terms.shared)) return false;
+    connection.entryOrNotices.give(message, terms);
     return true;
   }
 
@@ -245,7 +249,7 @@ export class BrokerSessions {
     const { cluster } = this.#deps;
     if (notice.kind === 'disconnect') this.#endWait(notice.connection);
     const connection = this.#byId.get(notice.connection);
-    const entry = connection?.entry;
+    const entry = connection?.entryOrNotices;
     if (Array.isArray(entry)) entry.push(notice);
     else if (notice.kind === 'direct') this.#onDirect(notice);
     else if (notice.kind === 'send') {
@@ -278,7 +282,7 @@ export class BrokerSessions {
    * belongs to a shared subscription and cannot be delivered, another member gets it.
    */
   #onDirect({ connection, message: bytes, terms, tried }: DirectNotice): void {
-    const { cluster, reports, share } = this.#deps;
+    const { cluster, reports, passToOtherMember: share } = this.#deps;
     const message = cluster.toMessage(bytes, 'a message of a shared subscription', tried.at(-1));
     if (message === undefined || this.deliver(connection, message, terms)) return;
     if (terms.shared !== undefined) share(terms.shared, message, tried);
@@ -286,8 +290,8 @@ export class BrokerSessions {
   }
 
   /** Cancels the waits of a connection. It loops because ending one wait may start the next. */
-  #endWait(connection: string): void {
-    while (this.#waits.has(connection)) this.#waits.get(connection)?.();
+  #endWait(connectionId: string): void {
+    while (this.#waits.has(connectionId)) this.#waits.get(connectionId)?.();
   }
 
   /**
@@ -323,7 +327,7 @@ export class BrokerSessions {
       return;
     }
     const filters = subscriptions.flatMap(({ group, filter }) => (group === undefined ? [filter] : []));
-    const endWait = this.#deps.busRoutes.prepare(filters, () => {
+    const endWait = this.#deps.busRoutes.announceFilters(filters, () => {
       this.#waits.delete(id);
       this.#onOpened(connection, response, onOpened);
     });
@@ -351,12 +355,12 @@ export class BrokerSessions {
   }
 
   #onOpened(connection: Connection, response: SlotResponse, onOpened: OnOpened, resumed?: SessionEntry): void {
-    const { openCommand, client, entry: bufferedNotices } = connection;
+    const { openCommand, client, entryOrNotices: bufferedNotices } = connection;
     if (response.kind === 'opened') {
       const entry = resumed ?? new SessionEntry(this.#deps, openCommand, client, response);
-      connection.entry = entry;
+      connection.entryOrNotices = entry;
       // Do not delay the first messages for batching: a client that connects once per message waits for each one.
-      this.#deps.pace?.hurry(openCommand.clientId);
+      this.#deps.batching?.hurry(openCommand.clientId);
       this.#deps.events.publish('online', openCommand, { sessionPresent: entry.isPresent });
       if (!onOpened(entry)) this.leave(entry, 'the connection ended before CONNACK', false);
     } else {
@@ -367,17 +371,17 @@ export class BrokerSessions {
     if (Array.isArray(bufferedNotices)) for (const notice of bufferedNotices) this.onNotice(notice);
   }
 
-  #close(opening: OpenCommand, expiryMs: number, keepsWill: boolean): void {
+  #close(openCommand: OpenCommand, expiryMs: number, keepsWill: boolean): void {
     const { cluster } = this.#deps;
-    const { clientId, connection } = opening;
+    const { clientId, connection } = openCommand;
     const slot = cluster.slotOf(clientId);
     this.#byId.delete(connection.id);
-    this.#bySlot[slot]?.delete(opening);
+    this.#bySlot[slot]?.delete(openCommand);
     cluster.outbox.post([slot], { kind: 'close', clientId, connection: connection.id, expiryMs, keepsWill });
   }
 
-  #findEntry(connection: string): SessionEntry | undefined {
-    const entry = this.#byId.get(connection)?.entry;
+  #findEntry(connectionId: string): SessionEntry | undefined {
+    const entry = this.#byId.get(connectionId)?.entryOrNotices;
     return Array.isArray(entry) ? undefined : entry;
   }
 }

@@ -44,7 +44,7 @@ export interface BrokerSettings {
 
 /** Validates the options of a broker, without opening anything. Throws `invalid-options` or `insecure-address`. */
 export function resolveBrokerSettings(given: MqttBrokerOptions): BrokerSettings {
-  const options = read(mqttBrokerFields, given, { of: 'createMqttBroker' });
+  const options = read(mqttBrokerFields, given, { ownerName: 'createMqttBroker' });
   const listeners = resolveListeners(options);
   const exposed = listeners.find((listener) => listener.access.isLocalOnly && isExposed(listener));
   if (exposed === undefined) return { options, listeners };

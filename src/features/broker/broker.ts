@@ -53,9 +53,9 @@ export interface BrokerDeps {
   readonly connectTimeoutMs?: number;
   readonly counters: BrokerCounters;
   /** Histogram of the time from a message to its acknowledgement. */
-  readonly acknowledgements?: Latency | undefined;
+  readonly acknowledgementLatency?: Latency | undefined;
   /** The node's health warnings, which `scalebus status` shows. */
-  readonly concerns: NodeHealth;
+  readonly health: NodeHealth;
   readonly otherNodes: OtherNodes;
   /** The replication setting of the node. */
   readonly copies?: ReplicationFactor | undefined;
@@ -97,7 +97,7 @@ export class Broker implements PacketOwner {
   readonly #sysTopics: SysTopics;
   readonly #clients = new Set<ConnectedClient>();
   /** Closed connections whose buffered packets are not processed yet. */
-  readonly #closed: ClosedConnections = new Map();
+  readonly #closedWithBacklog: ClosedConnections = new Map();
   readonly #isDenied: SessionTest = (session) => this.#deps.gate.denyList.denies(session);
   readonly #isBanned: SessionTest = (session) => this.#deps.gate.denyList.bans(session);
   /** Removes the health check of the login queue. */
@@ -115,19 +115,19 @@ export class Broker implements PacketOwner {
     const { clock, limits, logger } = deps;
     const log = new LimitedLog(logger, clock);
     this.logins = new LoginQueue(clock, deps.connectTimeoutMs);
-    this.#removeHealthCheck = deps.concerns.addCheck(() => this.logins.findWarnings(), 'broker');
+    this.#removeHealthCheck = deps.health.addCheck(() => this.logins.findWarnings(), 'broker');
     this.#replication = toSessionReplication(limits, deps.copies);
     const users =
       deps.users ??
-      // `usual` sets the default quotas.
-      new UserQuotas(new Usage({ clock }), { usual: limits.quotas, verifiesUsers: deps.gate.verifiesUsers });
+      // `defaultQuotas` sets the default quotas.
+      new UserQuotas(new Usage({ clock }), { defaultQuotas: limits.quotas, verifiesUsers: deps.gate.verifiesUsers });
     const reports = new ClientReports(deps);
-    this.#parts = startBrokerParts({ ...deps, log, reports, users, keeping: this.#replication });
+    this.#parts = startBrokerParts({ ...deps, log, reports, users, replication: this.#replication });
     const { cluster, retained, busRoutes } = this.#parts;
     this.admin = new BrokerAdmin(cluster, retained);
     this.mover = new ClientMover(clock, cluster.peers, this.#clients);
     this.#context = this.#createContext(log, reports, users);
-    deps.gate.revocations.listen((user, revocation) => cluster.revoked.onRevoked(user, revocation));
+    deps.gate.revocations.listen((user, revocation) => cluster.revokedSessions.onRevoked(user, revocation));
     this.#sysTopics = new SysTopics({
       clock,
       counters: this.counters,
@@ -135,14 +135,14 @@ export class Broker implements PacketOwner {
       peers: cluster.peers,
       periodMs: limits.sysPeriodMs,
       publish: (message) => {
-        retained.local.set(message.topic, message);
+        retained.sysMessages.set(message.topic, message);
         busRoutes.publishHere(message);
       },
     });
   }
 
   onConnect(packet: Uint8Array, connection: PacketConnection): PacketHandlers {
-    return beginHandshake(this.#context, packet, connection, this.#closed);
+    return beginHandshake(this.#context, packet, connection, this.#closedWithBacklog);
   }
 
   /**
@@ -152,7 +152,7 @@ export class Broker implements PacketOwner {
    */
   withGate(gate: ClientGate, mountPoint?: string): PacketOwner {
     const context = { ...this.#context, gate, mountPoint };
-    return { onConnect: (packet, connection) => beginHandshake(context, packet, connection, this.#closed) };
+    return { onConnect: (packet, connection) => beginHandshake(context, packet, connection, this.#closedWithBacklog) };
   }
 
   /** The slots that this node owns. A slot is one hash partition of the cluster's sessions and retained messages. */
@@ -206,7 +206,7 @@ export class Broker implements PacketOwner {
 
   /** Ends the sessions, or only the delayed wills, that match `matches` in the slots of this node. */
   endStored(what: 'session' | 'will', matches: SessionTest): void {
-    this.#parts.cluster.revoked.add(what, matches);
+    this.#parts.cluster.revokedSessions.add(what, matches);
   }
 
   /** Calls `listener` for each revocation of a user of this broker. */
@@ -216,7 +216,7 @@ export class Broker implements PacketOwner {
 
   /** Checks the user's permissions again after a delay, and ends the sessions that they still forbid. */
   scheduleRecheck(user: string, findPermissions: FindPermissions): void {
-    this.#parts.cluster.revoked.scheduleCheck(user, findPermissions);
+    this.#parts.cluster.revokedSessions.scheduleCheck(user, findPermissions);
   }
 
   /**
@@ -284,7 +284,7 @@ export class Broker implements PacketOwner {
 
   #warnNotReady(): void {
     const warning = { subject: 'MQTT broker', message: notReadyMessage, remedy: this.#findNotReadyRemedy() };
-    this.#clearNotReadyWarning = this.#deps.concerns.raise({ check: 'broker', kind: 'stopped', ...warning });
+    this.#clearNotReadyWarning = this.#deps.health.raise({ check: 'broker', kind: 'stopped', ...warning });
   }
 
   #findNotReadyRemedy(): string {
@@ -303,19 +303,19 @@ export class Broker implements PacketOwner {
       reports,
       limits,
       counters: this.counters,
-      acknowledgements: this.#deps.acknowledgements,
+      acknowledgementLatency: this.#deps.acknowledgementLatency,
       traffic: { bytesIn: 0, bytesOut: 0, payloadIn: 0, payloadOut: 0 },
       packetBytesMax,
       gate: this.#deps.gate,
       logins: this.logins,
       users,
       devices: this.#deps.devices,
-      unfinished: new Set(),
-      waiting: { count: 0 },
-      drawClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
+      unroutedQos0Senders: new Set(),
+      pendingMessages: { count: 0 },
+      generateClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
       openSession: (client, request, onOpened) => this.#openSession(client, request, onOpened),
       leaveSession: (entry, reason, keepsWill) => sessions.leave(entry, reason, keepsWill),
-      forgetReaders: () => this.forgetReaders(),
+      invalidateRoutingCache: () => this.forgetReaders(),
       readRetained: (filter) => retained.read(filter, 'subscriber'),
       onClient: (kind, client) => this.#onClient(kind, client),
     };

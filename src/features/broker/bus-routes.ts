@@ -29,7 +29,7 @@ import type { DurablePublisher, KeepOutcome } from '../../state/sinks/api.js';
 import type { ClientReports } from './client-reports.js';
 import type { Outcome } from './cluster/outcome.js';
 import { eventToMessage, intakeGroup, messageToOptions, withMessageId, withPublisher } from './api/event-message.js';
-import { Interest } from './interest.js';
+import { ClientFilterSubscription } from './interest.js';
 import { type ConversionResult, WaitingEvents, withoutQueue } from './waiting-events.js';
 import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.js';
 
@@ -58,11 +58,11 @@ export interface BusRoutesDeps {
  * local clients receive it from there, so programs, other nodes and clients all see the same events.
  *
  * It has two bus subscriptions:
- * - `#interest` covers the filters of the local clients. The router matches its events to their sessions.
+ * - `#clientSubscription` covers the filters of the local clients. The router matches its events to their sessions.
  * - `#intake` belongs to a group of all brokers, so that exactly one of them passes each message from a program to
  *   `onProgramMessage`.
  *
- * The bus normally calls local handlers synchronously. While `publish` runs, `#current` therefore identifies the event
+ * The bus normally calls local handlers synchronously. While `publish` runs, `#publishing` therefore identifies the event
  * as this broker's own, which saves converting it back to a message. Messages with an id may be published more than
  * once, and are deduplicated before delivery.
  */
@@ -71,30 +71,30 @@ export class BusRoutes {
   revision = 0;
   readonly #deps: BusRoutesDeps;
   readonly #router = new Router(() => void (this.revision += 1));
-  readonly #interest: Interest;
+  readonly #clientSubscription: ClientFilterSubscription;
   /** Events whose values take long to encode as payloads, and the events that are queued behind them. */
-  readonly #waiting: WaitingEvents;
+  readonly #conversionQueue: WaitingEvents;
   /**
    * Adds and removes the filters of large sessions in time slices. Both use one queue, so that removals cannot pile up.
    */
   readonly #slices: SliceQueue;
   #isStopped = false;
   /** The ids of recently routed messages that may be published more than once, such as wills, for deduplication. */
-  readonly #ids = new BoundedMap<string, true>(idsMax);
+  readonly #seenIds = new BoundedMap<string, true>(idsMax);
   /**
    * Cache from bus topic to MQTT topic. The router then gets the same string instance, which it need not hash again.
    */
-  readonly #topics = new Map<string, string>();
+  readonly #mqttTopicCache = new Map<string, string>();
   #intake: BusSubscription | undefined;
   #intakePatterns: readonly string[] = ['/mqtt/**'];
   /** The client message that `publish` is publishing right now. */
-  #current: Message | undefined;
-  #currentTopic = '';
+  #publishing: Message | undefined;
+  #publishingBusTopic = '';
   /**
-   * What to add to the bus's count of the receivers of `#current`. The bus counts `#interest` as one receiver, however
+   * What to add to the bus's count of the receivers of `#publishing`. The bus counts `#clientSubscription` as one receiver, however
    * many local clients get the message through it. So this is the number of those clients minus one.
    */
-  #localReceivers = 0;
+  #receiverCorrection = 0;
   /**
    * Maps a confirmation to its reason code, so that messages that share a confirmation also share one outcome promise.
    */
@@ -103,8 +103,8 @@ export class BusRoutes {
   constructor(deps: BusRoutesDeps) {
     this.#deps = deps;
     this.#slices = new SliceQueue(deps.clock);
-    this.#waiting = new WaitingEvents(deps);
-    this.#interest = new Interest(deps, (event) => this.#onEvent(event));
+    this.#conversionQueue = new WaitingEvents(deps);
+    this.#clientSubscription = new ClientFilterSubscription(deps, (event) => this.#onEvent(event));
   }
 
   /** Starts the intake. Its group is `local-first`, so a program on a node with a broker always uses that broker. */
@@ -140,7 +140,7 @@ export class BusRoutes {
     if (busTopic === undefined || findRecipient(topic, p2p) !== undefined) return false;
     if (durablePublisher?.isNeeded(busTopic) === true) return false;
     return (
-      bus.forwarding?.audience.isEmpty(busTopic, ignoredReceivers, this.#interest.subscription) === true &&
+      bus.forwarding?.audience.isEmpty(busTopic, ignoredReceivers, this.#clientSubscription.subscription) === true &&
       !this.#router.has(topic)
     );
   }
@@ -160,9 +160,9 @@ export class BusRoutes {
     if (busTopic === undefined) return codes.topicInvalid;
     if (baseOptions === undefined) return codes.quota;
     const options = this.#deps.publisherHeader ? withPublisher(baseOptions, message) : baseOptions;
-    this.#current = message;
-    this.#currentTopic = busTopic;
-    this.#localReceivers = 0;
+    this.#publishing = message;
+    this.#publishingBusTopic = busTopic;
+    this.#receiverCorrection = 0;
     try {
       const { durablePublisher, confirm } = this.#deps;
       if (durablePublisher !== undefined && this.#needsSinks(durablePublisher, message, busTopic)) {
@@ -182,7 +182,7 @@ export class BusRoutes {
     } catch (error) {
       return toCode(error);
     } finally {
-      this.#current = undefined;
+      this.#publishing = undefined;
     }
   }
 
@@ -213,36 +213,36 @@ export class BusRoutes {
   subscribe(session: ClientSession, subscription: Subscription, isNew: boolean): Promise<void> | undefined {
     this.#router.add(session, subscription);
     if (isNew) this.#deps.onFilter(subscription.filter, 1);
-    if (isNew) this.#interest.add(subscription.filter);
-    return this.#deps.isAlone() ? undefined : this.#interest.whenKnown();
+    if (isNew) this.#clientSubscription.add(subscription.filter);
+    return this.#deps.isAlone() ? undefined : this.#clientSubscription.whenKnown();
   }
 
   /**
    * Announces these filters to the other nodes ahead of subscribing. Calls `onReady` exactly once: when they know the
-   * filters, after `prepareMs`, or when the returned function is called.
+   * filters, after `announceMsMax`, or when the returned function is called.
    */
-  prepare(filters: readonly string[], onReady: () => void): (() => void) | undefined {
+  announceFilters(filters: readonly string[], onReady: () => void): (() => void) | undefined {
     const { clock, isAlone } = this.#deps;
     if (filters.length === 0 || isAlone()) {
       onReady();
       return undefined;
     }
-    for (const filter of filters) this.#interest.add(filter);
+    for (const filter of filters) this.#clientSubscription.add(filter);
     let isDone = false;
     const end = (): void => {
       if (isDone) return;
       isDone = true;
       cancelTimer();
       onReady();
-      for (const filter of filters) this.#interest.delete(filter);
+      for (const filter of filters) this.#clientSubscription.delete(filter);
     };
-    const cancelTimer = clock.setTimer(after(clock.now(), prepareMs), end);
-    void Promise.resolve(this.#interest.whenKnown()).then(end);
+    const cancelTimer = clock.setTimer(after(clock.now(), announceMsMax), end);
+    void Promise.resolve(this.#clientSubscription.whenKnown()).then(end);
     return end;
   }
 
   /**
-   * Like `prepare`, for a session with many filters. Calls `add` for a slice of them in each turn of the event loop.
+   * Like `announceFilters`, for a session with many filters. Calls `add` for a slice of them in each turn of the event loop.
    * Cancelling skips the rest.
    */
   resume<Item extends { readonly filter: string }>(
@@ -253,9 +253,9 @@ export class BusRoutes {
     let endWait: (() => void) | undefined;
     const cancelSlices = this.#slices.add(
       visitFilters(items, add, () => {
-        // `add` has subscribed to all filters, so only the wait of `prepare` is needed. That wait covers every filter
+        // `add` has subscribed to all filters, so only the wait of `announceFilters` is needed. That wait covers every filter
         // added so far, and passing one filter is enough to trigger it.
-        endWait = this.prepare(
+        endWait = this.announceFilters(
           items.slice(0, 1).map(({ filter }) => filter),
           onReady,
         );
@@ -280,7 +280,7 @@ export class BusRoutes {
     for (const filter of filters) {
       if (this.#isStopped) return;
       this.#deps.onFilter(filter, -1);
-      this.#interest.delete(filter);
+      this.#clientSubscription.delete(filter);
       if (isSliceUsedUp(stepsOf(filter))) yield;
     }
   }
@@ -288,21 +288,21 @@ export class BusRoutes {
   unsubscribe(session: ClientSession, filter: string): void {
     this.#router.delete(session, filter);
     this.#deps.onFilter(filter, -1);
-    this.#interest.delete(filter);
+    this.#clientSubscription.delete(filter);
   }
 
   /**
    * Resolves when the events that are now waiting have been converted to messages. Returns `undefined` if there are
    * none.
    */
-  whenTaken(): Promise<void> | undefined {
-    return this.#waiting.whenDrained();
+  whenConverted(): Promise<void> | undefined {
+    return this.#conversionQueue.whenDrained();
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#waiting.stop();
-    this.#interest.stop();
+    this.#conversionQueue.stop();
+    this.#clientSubscription.stop();
     this.#intake?.stop();
   }
 
@@ -322,7 +322,7 @@ export class BusRoutes {
     // `missing` resolves with the number of nodes that did not confirm. It is undefined if there is nothing to wait
     // for.
     if (sent.missing === undefined) {
-      return sent.reached + this.#localReceivers > 0 ? codes.success : codes.noSubscribers;
+      return sent.reached + this.#receiverCorrection > 0 ? codes.success : codes.noSubscribers;
     }
     let outcome = this.#outcomes.get(sent.missing);
     if (outcome === undefined) {
@@ -337,7 +337,7 @@ export class BusRoutes {
 
   async #awaitSinks(message: Message, storing: Promise<KeepOutcome>): Promise<number> {
     // Local delivery has already happened. Save its count before the next message resets it.
-    const reached = this.#localReceivers;
+    const reached = this.#receiverCorrection;
     const outcome = await storing;
     // `kept` means that the sinks have stored the message.
     if (outcome.kind !== 'kept') return outcome.kind === 'retry' ? codes.busy : toRefusal(outcome.error);
@@ -361,7 +361,7 @@ export class BusRoutes {
       confirmation === undefined ||
       (!awaitsHandlers && (isAlone() || bus.staysLocal?.(busTopic, options) === true))
     ) {
-      return receiptToCode(bus.publish(busTopic, message.payload, options), this.#localReceivers);
+      return receiptToCode(bus.publish(busTopic, message.payload, options), this.#receiverCorrection);
     }
     const confirmed = bus.publishConfirmed(
       busTopic,
@@ -371,7 +371,7 @@ export class BusRoutes {
         : { ...options, ...(awaitsHandlers ? handledConfirmation : confirmation) },
     );
     // Local delivery has already happened. Save its count before the next message resets it.
-    const reached = this.#localReceivers;
+    const reached = this.#receiverCorrection;
     return confirmed.then((report) => {
       this.#reportUnconfirmed(message, report.missing.length);
       return (awaitsHandlers ? findFailure(report) : undefined) ?? receiptToCode(report, reached);
@@ -395,20 +395,20 @@ export class BusRoutes {
     }
     const topic = this.#findTopic(event);
     if (topic === undefined || findRecipient(topic, this.#deps.p2p) !== undefined) return undefined;
-    if (this.#waiting.mustWait(event)) return this.#routeLater(event, topic, id);
+    if (this.#conversionQueue.mustWait(event)) return this.#routeLater(event, topic, id);
     this.#route(eventToMessage(event, topic, now), id, now);
     return undefined;
   }
 
   #routeLater(event: BusEvent, topic: string, id: string | undefined): ConversionResult {
-    return this.#waiting.add(event, topic, (message) => this.#route(message, id, this.#deps.clock.now()));
+    return this.#conversionQueue.add(event, topic, (message) => this.#route(message, id, this.#deps.clock.now()));
   }
 
   #route(message: Message, id: string | undefined, now: MonotonicMs): void {
     if (id !== undefined && this.#checkDuplicate(`${id} ${message.topic}`)) return;
     if (message.retain) this.#deps.onRetained(message.topic);
     const reached = this.#router.route(message, now);
-    if (message === this.#current) this.#localReceivers += reached - 1;
+    if (message === this.#publishing) this.#receiverCorrection += reached - 1;
   }
 
   #onIntake(event: BusEvent): ConversionResult | undefined {
@@ -416,19 +416,19 @@ export class BusRoutes {
     const topic = this.#findTopic(event);
     if (topic === undefined) {
       reports.add('messagesRefused', '', 'the topic of a program is not an MQTT topic', event.topic);
-    } else if (this.#waiting.mustWait(event)) return this.#waiting.add(event, topic, onProgramMessage);
+    } else if (this.#conversionQueue.mustWait(event)) return this.#conversionQueue.add(event, topic, onProgramMessage);
     else onProgramMessage(eventToMessage(event, topic, clock.now()));
     return undefined;
   }
 
   /** Returns the original message if this broker is publishing the event right now. */
   #findOwnMessage({ value, topic }: BusEvent): Message | undefined {
-    const current = this.#current;
-    return value === current?.payload && topic === this.#currentTopic ? current : undefined;
+    const current = this.#publishing;
+    return value === current?.payload && topic === this.#publishingBusTopic ? current : undefined;
   }
 
   #findTopic({ topic }: BusEvent): string | undefined {
-    return this.#topics.get(topic) ?? this.#readTopic(topic);
+    return this.#mqttTopicCache.get(topic) ?? this.#readTopic(topic);
   }
 
   #readTopic(busTopic: string): string | undefined {
@@ -442,14 +442,14 @@ export class BusRoutes {
     ) {
       return undefined;
     }
-    if (this.#topics.size >= topicsMax) this.#topics.clear();
-    this.#topics.set(busTopic, topic);
+    if (this.#mqttTopicCache.size >= topicsMax) this.#mqttTopicCache.clear();
+    this.#mqttTopicCache.set(busTopic, topic);
     return topic;
   }
 
   #checkDuplicate(id: string): boolean {
-    if (this.#ids.has(id)) return true;
-    this.#ids.set(id, true);
+    if (this.#seenIds.has(id)) return true;
+    this.#seenIds.set(id, true);
     return false;
   }
 }
@@ -491,10 +491,10 @@ const handledConfirmation: ConfirmOptions = { level: 'handled', timeoutMs: 30_00
 const willConfirmation: ConfirmOptions = { timeoutMs: 20_000 };
 
 /**
- * Maximum wait in `prepare`. It is short because many clients resume just after a node has died, and that node cannot
+ * Maximum wait in `announceFilters`. It is short because many clients resume just after a node has died, and that node cannot
  * respond.
  */
-const prepareMs = 100;
+const announceMsMax = 100;
 
 function throwRefusal(refusal: ClusterError | undefined): void {
   if (refusal !== undefined) throw refusal;

@@ -75,7 +75,7 @@ export function judgeWill(
  * disconnects the client, which drops its will anyway. The will of a client with an external authorizer is not checked
  * again, because the cached decision on its topic has usually expired by now.
  */
-export function dropLostWill({ connect: { will }, principal, clientId, context }: EndedClient): boolean {
+export function dropWillIfForbidden({ connect: { will }, principal, clientId, context }: EndedClient): boolean {
   if (will === undefined || principal.scope.devices === undefined) return false;
   if (principal.allows('mqtt-publish', will.topic)) return false;
   context.reports.add('willsDropped', clientId, 'the device of its will has lost a label', will.topic);

@@ -68,14 +68,14 @@ export type ClosedConnections = Map<string, ClientHandshake>;
 export class ClientHandshake implements PacketHandlers {
   readonly #context: BrokerContext;
   readonly #connection: PacketConnection;
-  readonly #closed: ClosedConnections;
+  readonly #closedWithBacklog: ClosedConnections;
   #clientId = '';
   /** The user properties of the will, encoded to save memory. */
-  #willPairs: PackedUserProperties | undefined;
+  #willUserProperties: PackedUserProperties | undefined;
   /** Adds and removes the topic prefix of the client's tenant and listener. Undefined if there is no prefix. */
   #mount: TopicMount | undefined;
   /** The entry in the login queue, while this connection waits there or is being checked. */
-  #login: PendingLogin | undefined;
+  #loginQueueEntry: PendingLogin | undefined;
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
   /**
@@ -84,7 +84,7 @@ export class ClientHandshake implements PacketHandlers {
    */
   #buffering: BufferingConnection | undefined;
   /** Cancels the opening of the session. Set only while that is in progress. */
-  #abandon: (() => void) | undefined;
+  #cancelOpenSession: (() => void) | undefined;
   /** Releases this connection from the quota of its user. */
   #releaseQuota: (() => void) | undefined;
   /** Resolves when this connection has ended. Created only if the client reconnects while it has a backlog. */
@@ -94,7 +94,7 @@ export class ClientHandshake implements PacketHandlers {
   constructor(context: BrokerContext, connection: PacketConnection, closed: ClosedConnections) {
     this.#context = context;
     this.#connection = connection;
-    this.#closed = closed;
+    this.#closedWithBacklog = closed;
   }
 
   /** Starts the handshake with the first packet. */
@@ -104,7 +104,7 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse({ ...packet, clientId: '' }, toCode(packet), 'its CONNECT is not valid');
       return;
     }
-    this.#willPairs = packWillProperties(packet);
+    this.#willUserProperties = packWillProperties(packet);
     const connect = withoutUserProperties(packet);
     this.#validate(this.#context.gate.ignoresNames ? { ...connect, user: undefined, password: undefined } : connect);
   }
@@ -119,13 +119,13 @@ export class ClientHandshake implements PacketHandlers {
     return this.#buffering.take(start, true) === 'stop' ? 'stop' : 'more';
   }
 
-  onFault(error: 'malformed' | 'too-large'): void {
+  onFramingError(error: 'malformed' | 'too-large'): void {
     if (this.#client === undefined) this.#connection.destroy();
-    else this.#client.onFault(error);
+    else this.#client.onFramingError(error);
   }
 
-  onSilence(): void {
-    this.#client?.onSilence();
+  onIdleTimeout(): void {
+    this.#client?.onIdleTimeout();
   }
 
   onDrain(): void {
@@ -134,7 +134,7 @@ export class ClientHandshake implements PacketHandlers {
 
   onHangUp(): void {
     this.#hasHungUp = true;
-    if (this.#client !== undefined) this.#closed.set(toClosedKey(this.#client), this);
+    if (this.#client !== undefined) this.#closedWithBacklog.set(toClosedKey(this.#client), this);
   }
 
   /** Called for each message of the backlog that is dropped. */
@@ -149,11 +149,13 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #end(): void {
-    if (this.#login !== undefined) this.#context.logins.cancel(this.#login);
+    if (this.#loginQueueEntry !== undefined) this.#context.logins.cancel(this.#loginQueueEntry);
     const client = this.#client;
-    if (client === undefined) this.#abandon?.();
+    if (client === undefined) this.#cancelOpenSession?.();
     else {
-      if (this.#closed.get(toClosedKey(client)) === this) this.#closed.delete(toClosedKey(client));
+      if (this.#closedWithBacklog.get(toClosedKey(client)) === this) {
+        this.#closedWithBacklog.delete(toClosedKey(client));
+      }
       client.onClosed();
     }
     this.#releaseQuota?.();
@@ -181,22 +183,22 @@ export class ClientHandshake implements PacketHandlers {
     }
     const { remote, certificate } = this.#connection;
     // Permissions can refer to the client id, so generate it before authentication.
-    this.#clientId = connect.clientId === '' ? this.#context.drawClientId() : toOwnClientId(connect);
+    this.#clientId = connect.clientId === '' ? this.#context.generateClientId() : toOwnClientId(connect);
     const attempt = { clientId: this.#clientId, user, password, remote, certificate };
     this.#context.gate.throttle(attempt, () => {
       if (this.#connection.closed) return;
-      this.#login = { remote, begin: () => this.#authenticate(connect, attempt) };
-      this.#context.logins.add(this.#login);
+      this.#loginQueueEntry = { remote, begin: () => this.#authenticate(connect, attempt) };
+      this.#context.logins.add(this.#loginQueueEntry);
     });
   }
 
-  #endLogin(isAdmitted = false): void {
-    if (this.#login !== undefined) this.#context.logins.end(this.#login, isAdmitted);
-    this.#login = undefined;
+  #leaveLoginQueue(isAdmitted = false): void {
+    if (this.#loginQueueEntry !== undefined) this.#context.logins.end(this.#loginQueueEntry, isAdmitted);
+    this.#loginQueueEntry = undefined;
   }
 
   #authenticate(connect: ConnectPacket, attempt: ConnectAttempt): void {
-    if (this.#connection.closed) return this.#endLogin();
+    if (this.#connection.closed) return this.#leaveLoginQueue();
     if (connect.properties.authMethod !== undefined) {
       this.#exchangeAuth(connect, attempt, connect.properties.authMethod);
       return;
@@ -218,7 +220,7 @@ export class ClientHandshake implements PacketHandlers {
       nextStep,
       send: (packet) => {
         // The client controls how long it takes to respond, so release its entry in the login queue.
-        this.#endLogin();
+        this.#leaveLoginQueue();
         connection.send(packet);
         connection.proceed();
       },
@@ -249,10 +251,10 @@ export class ClientHandshake implements PacketHandlers {
     this.#mount = TopicMount.find(tenant, this.#context.mountPoint, this.#context.limits.delayed);
     const connect = this.#mount?.mountWill(original) ?? original;
     const permissions = admission.kind === 'admitted' ? admission.asked : undefined;
-    const prepared = connect.will && permissions?.preparePublish(connect.will);
-    if (prepared === undefined) return this.#admitOrRefuse(connect, admission, authProperties);
-    void prepared.then((isPrepared) =>
-      this.#admitOrRefuse(connect, isPrepared ? admission : unavailable, authProperties),
+    const willAuthorization = connect.will && permissions?.preparePublish(connect.will);
+    if (willAuthorization === undefined) return this.#admitOrRefuse(connect, admission, authProperties);
+    void willAuthorization.then((hasResponded) =>
+      this.#admitOrRefuse(connect, hasResponded ? admission : unavailable, authProperties),
     );
   }
 
@@ -260,9 +262,9 @@ export class ClientHandshake implements PacketHandlers {
   #admitOrRefuse(connect: ConnectPacket, admission: Verdict, authProperties: Properties): void {
     // The connection may have closed during authentication. It must then not take over the session of a connected
     // client.
-    if (this.#connection.closed) return this.#endLogin();
+    if (this.#connection.closed) return this.#leaveLoginQueue();
     if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
-    else if (claimsTenant(connect, this.#clientId, admission)) {
+    else if (claimsForeignTenant(connect, this.#clientId, admission)) {
       this.#refuse(connect, codes.clientIdInvalid, 'its client id or its user has a name that only tenants get');
     } else if (this.#mount !== undefined && findConnectError(connect) !== undefined) {
       this.#refuse(connect, codes.topicInvalid, 'the topic of its will is too long');
@@ -292,12 +294,14 @@ export class ClientHandshake implements PacketHandlers {
   #admitAfterBacklog(connect: ConnectPacket, admitted: Admitted, authProperties: Properties): void {
     const clientId = toClusterName(admitted.principal.scope.tenant?.name, this.#clientId);
     const key = toClosedKey({ user: connect.user, clientId });
-    const previous = this.#closed.get(key);
+    const previous = this.#closedWithBacklog.get(key);
     // This may end the previous connection synchronously, so the map is checked again below.
-    if (previous !== undefined) previous.#buffering?.endWait();
-    if (previous === undefined || !this.#closed.has(key)) return this.#admit(connect, admitted, authProperties);
+    if (previous !== undefined) previous.#buffering?.flushForReconnect();
+    if (previous === undefined || !this.#closedWithBacklog.has(key)) {
+      return this.#admit(connect, admitted, authProperties);
+    }
     const admitLater = (): void => {
-      if (this.#connection.closed) return this.#endLogin();
+      if (this.#connection.closed) return this.#leaveLoginQueue();
       (previous.#buffering ?? previous.#connection).dropBacklog();
       this.#admit(connect, admitted, authProperties);
     };
@@ -344,48 +348,48 @@ export class ClientHandshake implements PacketHandlers {
       context,
       connection: buffering ?? connection,
       connect,
-      willPairs: this.#willPairs,
+      willUserProperties: this.#willUserProperties,
       terms,
       principal,
-      untilMs,
+      loginExpiresAtMs: untilMs,
       clientId,
       holding,
       mount: this.#mount,
     });
     const { user, cleanStart: isClean } = connect;
     const { expiryMs, receiveMax } = terms;
-    const sessionId = hasSession ? clientId : toClusterName(tenant, context.drawClientId());
+    const sessionId = hasSession ? clientId : toClusterName(tenant, context.generateClientId());
     const request = {
       clientId: sessionId,
       isClean,
       user,
-      will: unpackWill(connect.will, this.#willPairs),
+      will: unpackWill(connect.will, this.#willUserProperties),
       level,
       expiryMs,
       receiveMax,
       remote: connection.remote,
-      asked,
+      authorizerPermissions: asked,
       isClosing: () => connection.wasClosedByPeer === true && !connection.hasBacklog,
     };
     // `opened` is the session, or the reason code of a refusal.
-    this.#abandon = context.openSession(client, request, (opened) => {
-      this.#endLogin(typeof opened !== 'number');
+    this.#cancelOpenSession = context.openSession(client, request, (opened) => {
+      this.#leaveLoginQueue(typeof opened !== 'number');
       if (connection.closed) return false;
       if (typeof opened === 'number') {
         this.#refuse(connect, opened, 'its session cannot be opened');
         return false;
       }
       this.#client = client;
-      // A hang-up before CONNACK could not be recorded in `#closed`, so record it now.
+      // A hang-up before CONNACK could not be recorded in `#closedWithBacklog`, so record it now.
       if (this.#hasHungUp) this.onHangUp();
       // Release the closure, which would retain the state of the handshake for the lifetime of the connection.
-      this.#abandon = undefined;
+      this.#cancelOpenSession = undefined;
       context.counters.connected += 1;
       const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
       if (connack !== undefined) connection.send(connack);
-      // Before MQTT 5, a client cannot know the size limit, so `keepsLarge` keeps its connection open after an
+      // Before MQTT 5, a client cannot know the size limit, so `skipsOversized` keeps its connection open after an
       // oversized packet.
-      connection.admit({ silenceMs: terms.silenceMs, keepsLarge: level < 5 });
+      connection.admit({ idleTimeoutMs: terms.silenceMs, skipsOversized: level < 5 });
       this.#buffering = buffering;
       this.#checkPermissions(client, principal, opened);
       client.open(opened);
@@ -401,7 +405,7 @@ export class ClientHandshake implements PacketHandlers {
     holding: Holding,
   ): BufferingConnection {
     const count = (bytes: number): void => holding.add('connections', 0, bytes);
-    permissions?.countWith(count);
+    permissions?.reportHeapUseTo(count);
     const { limits, clock } = this.#context;
     const toRealTopic = (topic: string): string =>
       (limits.delayed && isDelayedTopic(topic) ? findDelayedTopic(topic, clock.wallMs())?.topic : undefined) ?? topic;
@@ -409,13 +413,13 @@ export class ClientHandshake implements PacketHandlers {
     const filtersMax = findPacketFiltersMax(limits);
     return new BufferingConnection({
       connection: this.#connection,
-      asked: permissions,
+      authorizerPermissions: permissions,
       throttle,
-      level,
+      protocolLevel: level,
       topicAliasMax,
       filtersMax,
       toRealTopic,
-      count,
+      countHeapBytes: count,
       onDropped: () => this.onDropped(),
       mount: this.#mount,
     });
@@ -437,7 +441,7 @@ export class ClientHandshake implements PacketHandlers {
     this.#buffering?.open({
       handlers: client,
       subscriptions: () => subscriptions.values(),
-      onFiltersAuthorized: this.#context.forgetReaders,
+      onFiltersAuthorized: this.#context.invalidateRoutingCache,
       onFailure: () => client.close(codes.busy, 'its permissions cannot be checked now'),
     });
   }
@@ -478,12 +482,12 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #refuse(client: RefusedClient, code: number, why: string): void {
-    this.#endLogin();
+    this.#leaveLoginQueue();
     const { level, clientId, properties } = client;
     const bytesMax = properties?.packetBytesMax ?? Number.POSITIVE_INFINITY;
     // To fit the client's packet size limit, omit the reason string, or else the whole CONNACK.
-    const candidates = [{ reasonString: why }, noProperties].map((authProperties) =>
-      writeConnack(level, { sessionPresent: false, code, properties: authProperties }),
+    const candidates = [{ reasonString: why }, noProperties].map((candidateProperties) =>
+      writeConnack(level, { sessionPresent: false, code, properties: candidateProperties }),
     );
     const connack = candidates.find((packet) => packet !== undefined && packet.length <= bytesMax);
     refuseClient(this.#context, this.#connection, { clientId: clientId.slice(0, 200), code, reason: why, connack });
@@ -512,7 +516,7 @@ function toOwnClientId({ clientId, user = '' }: ConnectPacket): string {
  * application hook that looks names up in the device directory would admit a tenant's device as a client without a
  * tenant.
  */
-function claimsTenant(
+function claimsForeignTenant(
   { clientId, user: claimedUser }: ConnectPacket,
   ownId: string,
   { user = claimedUser, principal }: Admitted,

@@ -39,7 +39,7 @@ import type { Holding } from '../../cluster/access/usage.js';
 export interface ClientPartDeps {
   readonly context: BrokerContext;
   readonly session: ClientSession;
-  readonly entry: SessionEntry;
+  readonly sessionEntry: SessionEntry;
   readonly terms: ClientTerms;
   readonly principal: Principal;
   readonly user: string | undefined;
@@ -83,9 +83,9 @@ export class IncomingMessages {
    */
   #openQos2Count = 0;
   /** Unsent acknowledgements in arrival order (4.6). Undefined when there are none. */
-  #pending: PendingAck[] | undefined;
+  #pendingAcks: PendingAck[] | undefined;
   /** The most recent unresolved outcome, and the messages that share it. */
-  #awaited: { readonly outcome: Promise<number>; readonly answers: AwaitedAck[] } | undefined;
+  #awaited: { readonly outcome: Promise<number>; readonly acks: AwaitedAck[] } | undefined;
   /** True while a QoS 0 message waits for its outcome, which pauses reading. */
   #isWaitingForQos0 = false;
   /** Resolves when the last message that waits for the device directory has been published or refused. */
@@ -110,8 +110,8 @@ export class IncomingMessages {
    * instead.
    */
   get isFull(): boolean {
-    const { limits, waiting } = this.#deps.context;
-    const pending = this.#pending?.length ?? 0;
+    const { limits, pendingMessages: waiting } = this.#deps.context;
+    const pending = this.#pendingAcks?.length ?? 0;
     return (
       this.#isWaitingForQos0 ||
       pending > limits.inFlightMax ||
@@ -121,7 +121,7 @@ export class IncomingMessages {
 
   /** Whether an acknowledgement is waiting for its message to be stored. */
   get hasPending(): boolean {
-    return this.#pending !== undefined;
+    return this.#pendingAcks !== undefined;
   }
 
   /** Called when the connection has ended. */
@@ -132,7 +132,7 @@ export class IncomingMessages {
   onPublish(packet: PublishPacket): 'more' | 'wait' | 'stop' {
     const { context, session, terms, client } = this.#deps;
     const { qos, packetId } = packet;
-    if (qos > 0) this.#timing = context.acknowledgements?.begin(context.clock);
+    if (qos > 0) this.#timing = context.acknowledgementLatency?.begin(context.clock);
     const topic = this.#findTopic(packet);
     if (topic === undefined) return 'stop';
     const error = topic === this.#validTopic ? undefined : findTopicError(topic);
@@ -186,14 +186,16 @@ export class IncomingMessages {
   }
 
   #accept(packet: PublishPacket, topic: string): 'more' | 'wait' {
-    const { entry, device } = this.#deps;
+    const { sessionEntry: entry, device } = this.#deps;
     const { qos, packetId } = packet;
     const message = this.#toMessage(packet, topic);
     // The gateway's result `topic-invalid` means that this is not a device message. `taken` means that it has accepted
     // it.
-    const decoded = device?.onMessage(message, entry.findMessageId(qos, packetId)) ?? 'topic-invalid';
-    const isPlain = decoded === 'topic-invalid' && !this.#mustSerialize;
-    const outcome = isPlain ? entry.publish(message, packetId) : this.#publishDecoded(message, packetId, decoded);
+    const gatewayOutcome = device?.onMessage(message, entry.findMessageId(qos, packetId)) ?? 'topic-invalid';
+    const isPlain = gatewayOutcome === 'topic-invalid' && !this.#mustSerialize;
+    const outcome = isPlain
+      ? entry.publish(message, packetId)
+      : this.#publishDeviceMessage(message, packetId, gatewayOutcome);
     if (typeof outcome === 'number') {
       if (isPlain) device?.onPlainMessage(message, outcome);
       return outcome < 0x80 ? this.#respond(qos, packetId, outcome) : this.#refuse(packet, outcome, topic);
@@ -204,7 +206,7 @@ export class IncomingMessages {
 
   /** Handles a message on `$delayed/…`. Permissions and limits apply to the topic on which it will be published. */
   #delay(packet: PublishPacket, delayedTopic: string): 'more' | 'wait' {
-    const { context, entry } = this.#deps;
+    const { context, sessionEntry: entry } = this.#deps;
     const { packetId } = packet;
     const delayed = findDelayedTopic(delayedTopic, context.clock.wallMs());
     if (delayed === undefined) return this.#refuse(packet, codes.topicInvalid, delayedTopic);
@@ -227,18 +229,22 @@ export class IncomingMessages {
   }
 
   /** Publishes a device's message to the subscribers of its topic too, and combines that outcome with the gateway's. */
-  #publishDecoded(message: Message, packetId: number, decoded: MessageOutcome | Promise<MessageOutcome>): Outcome {
-    const { entry, terms, device } = this.#deps;
-    if (decoded === 'not-authorized') return codes.notAuthorized;
+  #publishDeviceMessage(
+    message: Message,
+    packetId: number,
+    gatewayOutcome: MessageOutcome | Promise<MessageOutcome>,
+  ): Outcome {
+    const { sessionEntry: entry, terms, device } = this.#deps;
+    if (gatewayOutcome === 'not-authorized') return codes.notAuthorized;
     if (device?.isPrivate(message.topic) === true) {
       const toCode = (outcome: MessageOutcome): number => joinOutcomes(outcome, codes.noSubscribers, terms);
-      return typeof decoded === 'string' ? toCode(decoded) : decoded.then(toCode);
+      return typeof gatewayOutcome === 'string' ? toCode(gatewayOutcome) : gatewayOutcome.then(toCode);
     }
-    if (this.#mustSerialize) return this.#publishInOrder(message, packetId, decoded);
+    if (this.#mustSerialize) return this.#publishInOrder(message, packetId, gatewayOutcome);
     const published = entry.publish(message, packetId);
-    if (typeof published !== 'number') return joinLater(decoded, published, terms);
-    if (typeof decoded === 'string') return joinOutcomes(decoded, published, terms);
-    return decoded.then((outcome) => joinOutcomes(outcome, published, terms));
+    if (typeof published !== 'number') return joinLater(gatewayOutcome, published, terms);
+    if (typeof gatewayOutcome === 'string') return joinOutcomes(gatewayOutcome, published, terms);
+    return gatewayOutcome.then((outcome) => joinOutcomes(outcome, published, terms));
   }
 
   /** Publishes a message after the gateway has decided on it, and after the client's earlier messages. */
@@ -247,25 +253,25 @@ export class IncomingMessages {
     packetId: number,
     decoded: MessageOutcome | Promise<MessageOutcome>,
   ): Promise<number> {
-    const { entry, terms, context, device } = this.#deps;
-    entry.hurry();
+    const { sessionEntry: entry, terms, context, device } = this.#deps;
+    entry.flushBatch();
     const publish = (outcome: MessageOutcome): { readonly outcome: MessageOutcome; readonly published: Outcome } => {
       const isRefused = outcome === 'not-authorized' || outcome === 'retry' || outcome === 'overloaded';
       // Wrap the promise in an object, so that the next message does not wait until this one is stored.
       return { outcome, published: isRefused ? codes.noSubscribers : entry.publish(message, packetId) };
     };
     // The message of a tenant also waits for that tenant's time slice of the CPU.
-    const turn = Promise.all([decoded, this.#lastOrderedPublish]).then(([outcome]) =>
+    const orderedPublish = Promise.all([decoded, this.#lastOrderedPublish]).then(([outcome]) =>
       tenantTurnsOf(context.clock).admit(device?.tenant, () => publish(outcome)),
     );
-    this.#lastOrderedPublish = turn;
-    const { outcome, published } = await turn;
-    if (this.#lastOrderedPublish === turn) this.#lastOrderedPublish = undefined;
+    this.#lastOrderedPublish = orderedPublish;
+    const { outcome, published } = await orderedPublish;
+    if (this.#lastOrderedPublish === orderedPublish) this.#lastOrderedPublish = undefined;
     return joinOutcomes(outcome, await published, terms);
   }
 
   onPubrel(packetId: number): void {
-    const { session, entry, terms, client } = this.#deps;
+    const { session, sessionEntry: entry, terms, client } = this.#deps;
     if (session.hasIncoming(packetId)) this.#closeQos2();
     const complete = (code: number): void => {
       if (code === codes.busy) client.close(code, 'its session could not be stored');
@@ -309,7 +315,7 @@ export class IncomingMessages {
    */
   #findRefusal(packet: PublishPacket, topic: string, device?: DeviceView): number | undefined {
     this.#validTopic = topic;
-    const isAllowed = this.#deps.principal.allows('mqtt-publish', topic) || device?.mayOffer(topic) === true;
+    const isAllowed = this.#deps.principal.allows('mqtt-publish', topic) || device?.maySendToGateway(topic) === true;
     if (!isAllowed) return codes.notAuthorized;
     if (packet.payload.length > this.#deps.context.limits.payloadBytesMax) return codes.implementation;
     const { responseTopic } = packet.properties;
@@ -319,15 +325,17 @@ export class IncomingMessages {
   }
 
   #findQuotaRefusal({ qos, payload: { length } }: PublishPacket, topic: string): number | undefined {
-    const { holding, entry, terms } = this.#deps;
+    const { holding, sessionEntry: entry, terms } = this.#deps;
     const { usage, payer } = holding;
     if (usage.findSizeRefusal(payer, length) !== undefined) return codes.quota;
     // Backpressure for queues of persistent sessions. If the queues of the publisher's own user or tenant are large, a
     // message that could add to them is refused immediately. The queues of other users stop it only if their node is
     // out of capacity and has announced that (`isHeld`).
-    const isHeavy = qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic);
-    if (isHeavy) usage.refuseByHeap(payer);
-    if (isHeavy || (qos > 0 && entry.isHeld(topic, payer.owner))) return terms.level === 5 ? codes.quota : codes.busy;
+    const hasOwnHeavyQueues = qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic);
+    if (hasOwnHeavyQueues) usage.refuseByHeap(payer);
+    if (hasOwnHeavyQueues || (qos > 0 && entry.isHeld(topic, payer.owner))) {
+      return terms.level === 5 ? codes.quota : codes.busy;
+    }
     return undefined;
   }
 
@@ -337,7 +345,7 @@ export class IncomingMessages {
       this.#report(topic, code);
       return this.#respond(qos, packetId, code);
     }
-    this.#respondLater(this.#createAck(packet, topic, false), this.#deps.entry.refuse(packetId, code));
+    this.#respondLater(this.#createAck(packet, topic, false), this.#deps.sessionEntry.refuse(packetId, code));
     return this.isFull ? 'wait' : 'more';
   }
 
@@ -348,13 +356,13 @@ export class IncomingMessages {
    * always sends PUBREL.
    */
   #mayBeOpenInSlot(qos: Qos): boolean {
-    return qos === 2 && this.#deps.terms.level === 5 && this.#deps.entry.isStored;
+    return qos === 2 && this.#deps.terms.level === 5 && this.#deps.sessionEntry.isStored;
   }
 
   #freeIfRefused({ qos, packetId }: PublishPacket, outcome: Promise<number>): Promise<number> {
     if (!this.#mayBeOpenInSlot(qos)) return outcome;
     return outcome.then((code) =>
-      code < 0x80 || code === codes.busy ? code : this.#deps.entry.refuse(packetId, code),
+      code < 0x80 || code === codes.busy ? code : this.#deps.sessionEntry.refuse(packetId, code),
     );
   }
 
@@ -409,7 +417,7 @@ export class IncomingMessages {
    */
   #checkTimeout(): void {
     const { context, client } = this.#deps;
-    const arrivedAt = this.#pending?.[0]?.arrivedAt;
+    const arrivedAt = this.#pendingAcks?.[0]?.arrivedAt;
     this.#cancelTimeout = undefined;
     if (arrivedAt === undefined) return;
     const dueAt = after(arrivedAt, Math.max(acknowledgeMsMax, context.devices?.acknowledgeTimeoutMs ?? 0));
@@ -429,58 +437,59 @@ export class IncomingMessages {
    * only the first attaches a handler.
    */
   #respondLater(ack: AwaitedAck, outcome: Promise<number>): void {
-    this.#deps.context.waiting.count += 1;
-    this.#deps.context.logins.noteArrival(ack.arrivedAt);
+    this.#deps.context.pendingMessages.count += 1;
+    this.#deps.context.logins.noteMessageArrived(ack.arrivedAt);
     if (ack.qos === 0) this.#beginQos0Wait();
-    else if (this.#pending === undefined) this.#pending = [ack];
-    else this.#pending.push(ack);
+    else if (this.#pendingAcks === undefined) this.#pendingAcks = [ack];
+    else this.#pendingAcks.push(ack);
     if (this.#cancelTimeout === undefined) this.#checkTimeout();
     if (this.#awaited?.outcome === outcome) {
-      this.#awaited.answers.push(ack);
+      this.#awaited.acks.push(ack);
       return;
     }
     const acks = [ack];
-    this.#awaited = { outcome, answers: acks };
+    this.#awaited = { outcome, acks: acks };
     void outcome.then((code) => this.#onOutcome(acks, code));
   }
 
   #beginQos0Wait(): void {
     this.#isWaitingForQos0 = true;
-    this.#deps.context.unfinished.add(this.#deps.session);
+    this.#deps.context.unroutedQos0Senders.add(this.#deps.session);
   }
 
   /** Ends the wait of a QoS 0 message. Returns false if the broker has stopped and has already reported the message. */
   #endQos0Wait(): boolean {
     this.#isWaitingForQos0 = false;
-    return this.#deps.context.unfinished.delete(this.#deps.session);
+    return this.#deps.context.unroutedQos0Senders.delete(this.#deps.session);
   }
 
   #onOutcome(acks: readonly AwaitedAck[], code: number): void {
-    this.#deps.context.waiting.count -= acks.length;
+    this.#deps.context.pendingMessages.count -= acks.length;
     const arrivedAt = acks[0]?.arrivedAt;
-    if (arrivedAt !== undefined) this.#deps.context.logins.noteOutcome(arrivedAt);
-    if (this.#awaited?.answers === acks) this.#awaited = undefined;
+    if (arrivedAt !== undefined) this.#deps.context.logins.noteMessageFinished(arrivedAt);
+    if (this.#awaited?.acks === acks) this.#awaited = undefined;
     for (const ack of acks) {
       ack.code = code;
       if (ack.qos === 0 && !this.#endQos0Wait()) continue;
       if (ack.isPlain) this.#deps.device?.onPlainMessage(ack, code);
       if (code >= 0x80) this.#report(ack.topic, code);
     }
-    const pending = this.#pending ?? [];
+    const pending = this.#pendingAcks ?? [];
     for (let first = pending[0]; first?.code !== undefined; first = pending[0]) {
       pending.shift();
       this.#acknowledge(first.qos, first.packetId, first.code, first.timing);
     }
     // Drop the empty array. If it lived until the next message, it would be promoted to the old generation.
-    if (pending.length === 0) this.#pending = undefined;
+    if (pending.length === 0) this.#pendingAcks = undefined;
     this.#deps.client.proceed();
   }
 
   #respond(qos: Qos, packetId: number, code: number): 'more' | 'wait' {
     if (qos === 0) return 'more';
     const timing = this.#takeTiming();
-    if (this.#pending === undefined || this.#pending.length === 0) this.#acknowledge(qos, packetId, code, timing);
-    else this.#pending.push({ qos, packetId, code, timing });
+    if (this.#pendingAcks === undefined || this.#pendingAcks.length === 0) {
+      this.#acknowledge(qos, packetId, code, timing);
+    } else this.#pendingAcks.push({ qos, packetId, code, timing });
     return this.isFull ? 'wait' : 'more';
   }
 

@@ -13,7 +13,7 @@ import { filterToPattern } from '../../io/mqtt/machine/topic-map.js';
  * distinct patterns. With two levels, for example, `car/1/door` and `car/1/speed` share one pattern. Other nodes learn
  * the complete filters separately, mostly as hashes, so that they can send less.
  */
-export class Interest {
+export class ClientFilterSubscription {
   readonly #bus: BusApi;
   readonly #clock: Clock;
   readonly #handler: EventHandler;
@@ -36,7 +36,7 @@ export class Interest {
   #deletesLeft = deletesPerTurn;
   #cancelDeleteTimer: CancelTimer | undefined;
   /** Number of changes to the subscription in this turn of the event loop. */
-  #updates = 0;
+  #updatesInTurn = 0;
 
   constructor({ bus, clock }: { readonly bus: BusApi; readonly clock: Clock }, handler: EventHandler) {
     this.#bus = bus;
@@ -140,7 +140,7 @@ export class Interest {
   stop(): void {
     this.#cancelDeleteTimer?.();
     this.#deferredDeletes.length = 0;
-    this.#updates = 0;
+    this.#updatesInTurn = 0;
     this.#unsubscribe();
   }
 
@@ -153,20 +153,20 @@ export class Interest {
    * Updates the subscription after its patterns have changed. Each update processes all patterns, which is too slow
    * when thousands of filters change in one turn of the event loop. So after `updatesPerTurn` updates, the subscription
    * switches to the widest patterns until the turn ends. Those cover any further filter, and need another update only
-   * if one of them is new (`isNewRoot`).
+   * if one of them is new (`hasNewWidestPattern`).
    */
-  #onPatternsChanged(isNewRoot: boolean): void {
-    if (this.#updates === 0) this.#clock.afterTurn(() => this.#endTurn());
-    this.#updates += 1;
-    if (this.#updates <= updatesPerTurn) this.#update(this.patterns);
-    else if (this.#updates === updatesPerTurn + 1 || isNewRoot) {
+  #onPatternsChanged(hasNewWidestPattern: boolean): void {
+    if (this.#updatesInTurn === 0) this.#clock.afterTurn(() => this.#endTurn());
+    this.#updatesInTurn += 1;
+    if (this.#updatesInTurn <= updatesPerTurn) this.#update(this.patterns);
+    else if (this.#updatesInTurn === updatesPerTurn + 1 || hasNewWidestPattern) {
       this.#update([...(this.#counts[widestIndex]?.keys() ?? [])]);
     }
   }
 
   #endTurn(): void {
-    const isWide = this.#updates > updatesPerTurn;
-    this.#updates = 0;
+    const isWide = this.#updatesInTurn > updatesPerTurn;
+    this.#updatesInTurn = 0;
     if (isWide) this.#update(this.patterns);
   }
 

@@ -102,9 +102,13 @@ async function importCodeFields(
  * Starts a broker from a resource. A resource can have attached files, which its fields refer to by name. The broker
  * reads ACL and password files by path, so these are written to a private temporary directory.
  */
-async function openBroker(node: HostNode, values: Options, { fields, texts, files }: ResourceDocument): Promise<Close> {
+async function openBroker(
+  node: HostNode,
+  values: Options,
+  { fields: withFileContents, texts: withFileNames, files }: ResourceDocument,
+): Promise<Close> {
   let directory: string | undefined;
-  const withPath = async (options: Options, field: string): Promise<Options> => {
+  const replaceWithTempPath = async (options: Options, field: string): Promise<Options> => {
     const name = String(options[field]);
     const file = files.get(name);
     if (file === undefined) return options;
@@ -118,13 +122,13 @@ async function openBroker(node: HostNode, values: Options, { fields, texts, file
   /**
    * Resolves the attached files in the options of the broker or of one listener.
    *
-   * `documentVersions` has two elements, each the part of the document that `options` was read from. In the first, the
+   * `contentAndNameViews` has two elements, each the part of the document that `options` was read from. In the first, the
    * name of an attached file is replaced by its content. The second is what the operator typed, with the name.
    */
-  const withFiles = async (options: Options, documentVersions: readonly unknown[]): Promise<Options> => {
-    const result = { ...(await withPath(options, 'aclFile')) };
+  const resolveAttachedFiles = async (options: Options, contentAndNameViews: readonly unknown[]): Promise<Options> => {
+    const result = { ...(await replaceWithTempPath(options, 'aclFile')) };
     const itemOf = (field: string, index: number): readonly unknown[] =>
-      documentVersions.map((all) => [readAnySpelling(all, field)].flat()[index]);
+      contentAndNameViews.map((all) => [readAnySpelling(all, field)].flat()[index]);
     if (Array.isArray(options['logins'])) {
       const logins: Options[] = [...options['logins']];
       for (const [index, login] of logins.entries()) {
@@ -133,19 +137,23 @@ async function openBroker(node: HostNode, values: Options, { fields, texts, file
         // If the `secret` of a `jwt` login names an attached file, use the exact content of that file. Parsing the
         // options removes a trailing line break from a secret, but the issuer of the JWTs signs them with the whole
         // file, so no signature would match. For any other login, only its `file` may need a path.
-        logins[index] = files.has(String(fileName)) ? { ...login, secret: content } : await withPath(login, 'file');
+        logins[index] = files.has(String(fileName))
+          ? { ...login, secret: content }
+          : await replaceWithTempPath(login, 'file');
       }
       result['logins'] = logins;
     }
     if (options['listen'] === undefined) return result;
     const listen: unknown[] = [];
     for (const [index, listener] of [options['listen']].flat().entries()) {
-      listen.push(isRecord(listener) ? await withFiles(listener, itemOf('listen', index)) : listener);
+      listen.push(isRecord(listener) ? await resolveAttachedFiles(listener, itemOf('listen', index)) : listener);
     }
     return { ...result, listen };
   };
   try {
-    const close = await start(createMqttBroker(node, await withFiles(values, [fields, texts])));
+    const close = await start(
+      createMqttBroker(node, await resolveAttachedFiles(values, [withFileContents, withFileNames])),
+    );
     return () => close().then(removeDirectory);
   } catch (error) {
     await removeDirectory();
@@ -172,8 +180,8 @@ function createListenerKind(
     // Check without environment variables. The node that validates a document may not be one that runs it, and so may
     // not have the variables that it refers to.
     check: async (document) => void (await toPlan(document)),
-    start: async (first) => {
-      let plan = await toPlan(first, process.env);
+    start: async (initialDocument) => {
+      let plan = await toPlan(initialDocument, process.env);
       let close = await plan.open();
       let failedUpdate: { readonly version: string; readonly error: unknown } | undefined;
       const update = async (document: ResourceDocument): Promise<void> => {

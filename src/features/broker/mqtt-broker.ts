@@ -92,11 +92,11 @@ class BrokerOnNode implements MqttBroker {
   }
 
   async deny(rule: DenyRule): Promise<DenyReport> {
-    return this.#requireRunning().denials.deny(rule);
+    return this.#requireRunning().sharedDenyList.deny(rule);
   }
 
   async allow(target: DenyTarget): Promise<DenyReport> {
-    return this.#requireRunning().denials.allow(target);
+    return this.#requireRunning().sharedDenyList.allow(target);
   }
 
   denied(): readonly DenyRule[] {

@@ -77,7 +77,7 @@ async function createProxyListener(
 export function readMqttGateway(
   input: MqttGatewayOptions,
 ): Omit<Resolved<typeof mqttGatewayFields>, 'listen'> & { readonly listen: Address } {
-  const checked = read(mqttGatewayFields, input, { of: 'createMqttGateway' });
+  const checked = read(mqttGatewayFields, input, { ownerName: 'createMqttGateway' });
   const options = { ...checked, listen: toMqttAddress(checked.listen) };
   // Validate here too, so that the caller gets the error synchronously and not from `start`.
   resolveMqttOptions(options);

@@ -9,18 +9,18 @@ import type { BrokerCluster } from './cluster/broker-cluster.js';
 export interface LastTopic {
   lastTopic: string | undefined;
   /**
-   * The revision at which `isUnheard` was computed, or -1 if it was not. The revision is a sum of counters, which grows
+   * The revision at which `hasNoReceivers` was computed, or -1 if it was not. The revision is a sum of counters, which grows
    * whenever the receivers of some topic may have changed.
    */
   lastRevision: number;
   /** True if no connected client, bus subscriber, stream, rule or bridge receives the topic. */
-  isUnheard: boolean;
+  hasNoReceivers: boolean;
 }
 
 export interface NoSubscriberCheckDeps {
   readonly clock: Clock;
   /** Knows the subscribers on the event bus. */
-  readonly audience: BusAudience;
+  readonly busSubscribers: BusAudience;
   /**
    * Passes messages to the streams, rules and bridges (the _sinks_) that must have them before they are acknowledged.
    */
@@ -44,7 +44,7 @@ export class NoSubscriberCheck {
    * True if routing would have no effect and return `noSubscribers`. A topic is checked only when it occurs twice in a
    * row, because otherwise the check does not pay off.
    */
-  has({ topic, retain, properties, expiresAt }: Message, last: LastTopic): boolean {
+  hasNoSubscribers({ topic, retain, properties, expiresAt }: Message, last: LastTopic): boolean {
     // Messages with properties must be routed, because routing refuses properties that are too large.
     if (retain || properties !== undefined || expiresAt !== undefined) return false;
     if (topic !== last.lastTopic) {
@@ -52,20 +52,20 @@ export class NoSubscriberCheck {
       last.lastRevision = -1;
       return false;
     }
-    const { clock, audience, durablePublisher, busRoutes, cluster } = this.#deps;
+    const { clock, busSubscribers: audience, durablePublisher, busRoutes, cluster } = this.#deps;
     const sinksRevision = durablePublisher === undefined ? 0 : durablePublisher.revision;
     // The revision is undefined while the list of sinks may be outdated.
     if (sinksRevision === undefined) return false;
     const revision = audience.revision + busRoutes.revision + sinksRevision;
     if (revision !== last.lastRevision) {
-      last.isUnheard = busRoutes.hasNoSubscribers(topic);
+      last.hasNoReceivers = busRoutes.hasNoSubscribers(topic);
       last.lastRevision = revision;
     }
     // Persistent sessions and shared subscriptions are checked every time. `findSlots` returns the session partitions
     // that may have a subscriber. Its result cannot be cached, because it also detects that this process was paused and
     // may have missed new subscriptions.
     return (
-      last.isUnheard &&
+      last.hasNoReceivers &&
       cluster.findSlots(topic, clock.now()).length === 0 &&
       cluster.routes.findGroups(topic).length === 0
     );

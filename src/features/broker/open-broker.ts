@@ -45,7 +45,7 @@ export interface BrokerPlan {
 export interface OpenBroker {
   /** The gate of the first listener. All gates of a broker share its deny list. */
   readonly gate: ClientGate;
-  readonly denials: SharedDenyList;
+  readonly sharedDenyList: SharedDenyList;
   readonly files: WatchedFiles;
   readonly listeners: readonly OpenListener[];
 }
@@ -69,13 +69,13 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   let createdBroker: Broker | undefined;
   const gates = await openGates(plan, files, () => createdBroker);
   const gate = must(gates[0], 'a listener');
-  const denials = new SharedDenyList(node, gate.denyList, () => createdBroker?.enforceDenyList());
-  onStop(await denials.start());
+  const sharedDenyList = new SharedDenyList(node, gate.denyList, () => createdBroker?.enforceDenyList());
+  onStop(await sharedDenyList.start());
   const isAlone = watchAlone(plan);
   const users = new UserQuotas(usageOf(node), {
     access: parts.access,
     // The default quotas, for users without their own.
-    usual: settings.options.quotas,
+    defaultQuotas: settings.options.quotas,
     verifiesUsers: gate.verifiesUsers,
   });
   const broker = new Broker({
@@ -89,9 +89,9 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     connectTimeoutMs: settings.options.connectTimeoutMs,
     packetBytesMax,
     counters,
-    acknowledgements: brokerMetrics.acknowledgementDuration.in(parts.metrics),
+    acknowledgementLatency: brokerMetrics.acknowledgementDuration.in(parts.metrics),
     // Receives the health warnings of the broker.
-    concerns: healthOf(node),
+    health: healthOf(node),
     otherNodes: otherNodesOf(node),
     copies: replicationFactorOf(node),
     durablePublisher: durablePublisherOf(node),
@@ -133,7 +133,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   }
   const urls = listAdvertised(listeners);
   if (urls.length > 0) service.advertise(urls.join(' '));
-  return { gate, denials, files, listeners };
+  return { gate, sharedDenyList, files, listeners };
 }
 
 /**

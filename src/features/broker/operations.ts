@@ -2,7 +2,7 @@
  * Declares how operators manage MQTT clients, retained messages and the deny list. An _operation_ ties together the
  * permission (`right`), HTTP route and CLI command of one action, and its _wire_ is the RPC method that carries it out
  * on a node with a broker. Its other fields are:
- * - `send` builds the RPC input, and `answer` produces the HTTP response.
+ * - `send` builds the RPC input, and `handleHttp` produces the HTTP response.
  * - `tenants` confines the call to the caller's tenant.
  * - `audit` names the input fields for the audit log.
  * - `commands` names the CLI commands that use the operation but are defined separately.
@@ -62,23 +62,23 @@ import {
 type RetainedRow = Omit<ShownRetained, 'payload'> & Partial<ShownRetained>;
 
 /** The broker's RPC service. `absent` is the error for a call when no node offers it. */
-const mqtt = {
+const brokerService = {
   name: 'scalebus.mqtt',
   version: '1.0.0',
   absent: { code: 'no-responders', text: 'no node runs an MQTT broker; see scalebus node --help' },
 } as const;
-const clients = defineWire(mqtt, 'clients', stream<ListQuery, ShownClient>());
-const kick = defineWire(mqtt, 'kick', call<string, boolean>());
-const endSession = defineWire(mqtt, 'endSession', call<string, boolean>());
-const retained = defineWire(mqtt, 'retained', stream<ListQuery, ShownRetained>());
-const removeRetained = defineWire(mqtt, 'removeRetained', stream<string, number>());
+const listClientsWire = defineWire(brokerService, 'clients', stream<ListQuery, ShownClient>());
+const kick = defineWire(brokerService, 'kick', call<string, boolean>());
+const endSession = defineWire(brokerService, 'endSession', call<string, boolean>());
+const listRetainedWire = defineWire(brokerService, 'retained', stream<ListQuery, ShownRetained>());
+const removeRetained = defineWire(brokerService, 'removeRetained', stream<string, number>());
 const rebalance = {
-  ...defineWire(mqtt, 'rebalance', call<RebalanceRequest, RebalanceReport>()),
+  ...defineWire(brokerService, 'rebalance', call<RebalanceRequest, RebalanceReport>()),
   // Selects the nodes that may handle the call.
-  findAble: findRebalancer,
+  findSupportingNodes: findRebalancer,
 };
 /** Extra timeout for the last calls of a rebalance, after its `waitMs`. */
-const reportMs = 10_000;
+const rebalanceGraceMs = 10_000;
 
 /** The flags of `client rebalance`. */
 export const rebalanceInput = fields({
@@ -86,12 +86,12 @@ export const rebalanceInput = fields({
   withWills: flag('--with-wills', 'also move clients that have a will, which is then published', toggle),
 });
 
-const denyList = {
+const denyListService = {
   name: 'scalebus.mqtt-deny',
   version: '1.0.0',
   absent: { code: 'unavailable', text: 'no node of the cluster runs an MQTT broker; start one with --mqtt HOST:PORT' },
 } as const;
-const deny = defineWire(denyList, 'deny', call<DenyRule, DenyReport>());
+const deny = defineWire(denyListService, 'deny', call<DenyRule, DenyReport>());
 
 const view = { right: ['view', 'clients'] } as const;
 const manage = { right: ['manage', 'clients'] } as const;
@@ -99,15 +99,22 @@ const manage = { right: ['manage', 'clients'] } as const;
 const changeClient = {
   ...manage,
   input: fields({ clientId: required('the id of the client') }),
-  send: ({ clientId }: { readonly clientId: string }) => clientId,
+  toMethodInput: ({ clientId }: { readonly clientId: string }) => clientId,
   audit: ['clientId'],
   tenants: kickOfTenant,
   recorded: { isBare: true },
   commands: ['client kick'],
 } as const;
-const kinds = 'what the value is: client, user, address, client-pattern or user-pattern';
-const by = flag('--by <KIND>', kinds, having(unchecked<DenyTarget['by']>(anyText), { defaultValue: 'client' }));
-const target = { by: required(kinds, unchecked<DenyTarget['by']>(anyText)), value: required('what is refused') };
+const targetKindsHelp = 'what the value is: client, user, address, client-pattern or user-pattern';
+const by = flag(
+  '--by <KIND>',
+  targetKindsHelp,
+  having(unchecked<DenyTarget['by']>(anyText), { defaultValue: 'client' }),
+);
+const target = {
+  by: required(targetKindsHelp, unchecked<DenyTarget['by']>(anyText)),
+  value: required('what is refused'),
+};
 const reason = flag('--reason <TEXT>', 'a note for the list');
 
 /** The operations and commands for MQTT sessions, retained messages and the deny list. */
@@ -117,11 +124,11 @@ export const operations = [
     ...view,
     summary: 'list all sessions, including those of offline clients',
     input: fields({ clientId: optional('only this client'), ...page }),
-    wire: clients,
+    wire: listClientsWire,
     tenants: clientsOfTenant,
     http: 'GET /api/clients',
-    answer: ({ clientId = '', after, limit }, request) =>
-      takeRows(follow(request.node.rpc, clients, toQuery(clientId, after), listOptions(request)), limit),
+    handleHttp: ({ clientId = '', after, limit }, request) =>
+      takeRows(follow(request.node.rpc, listClientsWire, toQuery(clientId, after), listOptions(request)), limit),
     cli: { usage: 'client ls', send: () => '', lines: clientToLine, empty: 'no MQTT client has a session' },
     commands: ['client info'],
   }),
@@ -129,7 +136,7 @@ export const operations = [
     usage: 'client info <id>',
     summary: 'show a session and its subscriptions',
     run: async (work, { id }) => {
-      const [client] = (await takeRows(work.follow(clients, id), 1)).rows;
+      const [client] = (await takeRows(work.follow(listClientsWire, id), 1)).rows;
       if (client?.clientId !== id) throw noSessionError(id);
       work.print(client, clientToLines(client));
     },
@@ -156,8 +163,8 @@ export const operations = [
     input: rebalanceInput,
     wire: rebalance,
     http: 'POST /api/clients/rebalance',
-    answer: ({ waitMs, withWills }, { invoke }) =>
-      invoke(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + reportMs }),
+    handleHttp: ({ waitMs, withWills }, { invoke }) =>
+      invoke(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + rebalanceGraceMs }),
     commands: ['client rebalance'],
   }),
   defineCommand({
@@ -165,19 +172,19 @@ export const operations = [
     summary: 'spread the connected clients evenly over the nodes',
     flags: rebalanceInput,
     run: async ({ call: callWire, print }, { waitMs, withWills }) => {
-      const report = await callWire(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + reportMs });
+      const report = await callWire(rebalance, { waitMs, withWills }, { timeoutMs: waitMs + rebalanceGraceMs });
       print(report, rebalanceToLines(report));
     },
   }),
   defineOperation({
     summary: 'tell another broker how many clients are connected, and how long logins wait',
     right: 'members',
-    wire: defineWire(mqtt, 'load', call<undefined, BrokerLoad>()),
+    wire: defineWire(brokerService, 'load', call<undefined, BrokerLoad>()),
   }),
   defineOperation({
     summary: 'disconnect some clients for the broker that rebalances them',
     right: 'members',
-    wire: defineWire(mqtt, 'move', call<MoveOrder, number>()),
+    wire: defineWire(brokerService, 'move', call<MoveOrder, number>()),
   }),
   defineOperation({
     ...manage,
@@ -215,7 +222,7 @@ export const operations = [
     ...manage,
     summary: 'remove an entry of the deny list',
     input: fields(target),
-    wire: defineWire(denyList, 'allow', call<DenyTarget, DenyReport>()),
+    wire: defineWire(denyListService, 'allow', call<DenyTarget, DenyReport>()),
     http: 'POST /api/clients/allow',
     audit: ['by', 'value'],
     cli: {
@@ -228,25 +235,25 @@ export const operations = [
   defineOperation({
     ...view,
     summary: 'show the deny list',
-    wire: defineWire(denyList, 'list', call<void, readonly DenyRule[]>(idempotent)),
+    wire: defineWire(denyListService, 'list', call<void, readonly DenyRule[]>(idempotent)),
     http: 'GET /api/clients/denied',
     cli: { usage: 'client denied', lines: denyRuleToLine, empty: 'the deny list is empty' },
   }),
   defineOperation({
     summary: 'tell another broker which accounts have lately lost a permission',
     right: 'members',
-    wire: defineWire(mqtt, 'changedAccounts', call<undefined, readonly ChangedAccount[]>(idempotent)),
+    wire: defineWire(brokerService, 'changedAccounts', call<undefined, readonly ChangedAccount[]>(idempotent)),
   }),
   defineOperation({
     summary: 'take a change of the deny list from another broker',
     right: 'members',
-    wire: defineWire(denyList, 'merge', call<DenyRecord>(idempotent)),
+    wire: defineWire(denyListService, 'merge', call<DenyRecord>(idempotent)),
   }),
   defineOperation({
     summary: 'send the deny list to another broker if its copy differs',
     right: 'members',
     wire: defineWire(
-      denyList,
+      denyListService,
       'read',
       call<Readonly<Record<'digest' | 'from', number>>, readonly DenyRecord[]>(idempotent),
     ),
@@ -256,12 +263,12 @@ export const operations = [
     ...view,
     summary: 'list the retained messages',
     input: fields({ filter: optional('an MQTT filter; # by default'), ...page }),
-    wire: retained,
+    wire: listRetainedWire,
     tenants: retainedOfTenant,
     relay: (query, { items, caller }) => hidePayloads(items(query), caller),
     http: 'GET /api/retained',
-    answer: ({ filter = '#', after, limit }, request) => {
-      const messages = follow(request.node.rpc, retained, toQuery(filter, after), listOptions(request));
+    handleHttp: ({ filter = '#', after, limit }, request) => {
+      const messages = follow(request.node.rpc, listRetainedWire, toQuery(filter, after), listOptions(request));
       return takeRows(hidePayloads(messages, request.caller), limit);
     },
     cli: {
@@ -280,7 +287,8 @@ export const operations = [
     http: 'POST /api/retained/remove',
     audit: ['filter'],
     recorded: { isBare: true },
-    answer: ({ filter }, request) => sumRemoved(follow(request.node.rpc, removeRetained, filter, listOptions(request))),
+    handleHttp: ({ filter }, request) =>
+      sumRemoved(follow(request.node.rpc, removeRetained, filter, listOptions(request))),
     commands: ['retained rm'],
   }),
   defineCommand({
@@ -294,10 +302,10 @@ export const operations = [
 ];
 
 /** The contract of the broker's service. */
-export const brokerContract = contractOf(mqtt, operations);
+export const brokerContract = contractOf(brokerService, operations);
 
 /** The contract of the deny list's service, which runs on each node with a broker. */
-export const denyContract = contractOf(denyList, operations);
+export const denyContract = contractOf(denyListService, operations);
 
 /**
  * Selects the broker that runs a rebalance. It is always the first by name, so that two concurrent requests reach the

@@ -14,7 +14,7 @@ import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { RemoteSession } from './machine/remote-session.js';
 import { Session, type SessionObserver, type Subscription } from './machine/session.js';
 import type { SlotResponse, ConnectionRef, OpenCommand } from './machine/slot/commands.js';
-import { countRelease, nameMessage } from './machine/slot/packet-uses.js';
+import { countRelease, toMessageId } from './machine/slot/packet-uses.js';
 import { toEnvelope } from './machine/slot/slot-delayed.js';
 import type { DeliveryTerms, PacketUses, PlainSubscription } from './machine/slot/records.js';
 import type { BrokerCounters } from './broker-counters.js';
@@ -53,15 +53,15 @@ export interface SessionDeps {
   readonly busRoutes: BusRoutes;
   readonly events: ClientEvents;
   /** Detects messages that nobody would receive, so that they skip routing. */
-  readonly unheard: NoSubscriberCheck | undefined;
+  readonly noSubscriberCheck: NoSubscriberCheck | undefined;
   /** True if the acknowledgement of a persistent session's QoS 2 message also waits for its sinks. */
-  readonly awaitsJobs: boolean;
+  readonly qos2AwaitsSinks: boolean;
   /** Decides whether a client's messages may wait briefly to be batched on their way to the sinks. */
-  readonly pace: SenderPace | undefined;
+  readonly batching: SenderPace | undefined;
   /** Publishes a client's message. `level` is the client's protocol level. */
   readonly publish: (message: Message, level: number) => Outcome;
   /** Passes a message of the shared subscription `shared` to a member whose client id is not in `tried`. */
-  readonly share: (shared: string, message: Message, tried: readonly string[]) => void;
+  readonly passToOtherMember: (shared: string, message: Message, tried: readonly string[]) => void;
 }
 
 /**
@@ -82,10 +82,10 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   readonly session: Session | RemoteSession;
   /** The Session Present flag of CONNACK. */
   readonly isPresent: boolean;
-  /** With `lastRevision` and `isUnheard`, the last result that `NoSubscriberCheck` cached for this client. */
+  /** With `lastRevision` and `hasNoReceivers`, the last result that `NoSubscriberCheck` cached for this client. */
   lastTopic: string | undefined = undefined;
   lastRevision = -1;
-  isUnheard = false;
+  hasNoReceivers = false;
   readonly #deps: SessionDeps;
   readonly #openCommand: OpenCommand;
   readonly #client: SessionClient;
@@ -102,21 +102,21 @@ export class SessionEntry implements ConnectionRef, LastTopic {
 
   constructor(
     deps: SessionDeps,
-    opening: OpenCommand,
+    openCommand: OpenCommand,
     client: SessionClient,
     opened: Extract<SlotResponse, { kind: 'opened' }>,
   ) {
     this.#deps = deps;
-    this.#openCommand = opening;
+    this.#openCommand = openCommand;
     this.#client = client;
-    this.clientId = opening.clientId;
-    this.connection = opening.connection.id;
+    this.clientId = openCommand.clientId;
+    this.connection = openCommand.connection.id;
     this.isPresent = opened.isPresent;
     this.#packetIdUses = opened.uses;
     this.session = opened.isStored
       ? this.#createRemote()
       : new Session(this.clientId, deps.observer, deps.limits, client.holding);
-    this.session.expiryMs = opening.expiryMs;
+    this.session.expiryMs = openCommand.expiryMs;
     for (const subscription of opened.subscriptions) this.restore(subscription);
   }
 
@@ -137,12 +137,12 @@ export class SessionEntry implements ConnectionRef, LastTopic {
 
   /** Publishes a message of the client. */
   publish(message: Message, packetId: number): Outcome {
-    const { cluster, busRoutes, unheard, publish } = this.#deps;
+    const { cluster, busRoutes, noSubscriberCheck: unheard, publish } = this.#deps;
     // While nodes with sessions are unreachable, the slots buffer messages for those sessions. If such a buffer is
     // full, no message may be acknowledged.
     if (message.qos > 0 && cluster.held.isCrowded) return codes.busy;
     if (message.qos < 2 || !this.isStored) {
-      return unheard?.has(message, this) === true
+      return unheard?.hasNoSubscribers(message, this) === true
         ? codes.noSubscribers
         : publish(message, this.#openCommand.connection.level);
     }
@@ -159,7 +159,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
    * retransmissions. Returns `undefined` unless the session is persistent and replication is strict.
    */
   findMessageId(qos: number, packetId: number): string | undefined {
-    return qos === 2 && this.#packetIdUses !== undefined ? nameMessage(this.#packetIdUses, packetId) : undefined;
+    return qos === 2 && this.#packetIdUses !== undefined ? toMessageId(this.#packetIdUses, packetId) : undefined;
   }
 
   /**
@@ -248,15 +248,15 @@ export class SessionEntry implements ConnectionRef, LastTopic {
    * Sends the client's messages to their sinks now, instead of waiting for a batch. Used when delivery to the
    * subscribers waits for their outcome.
    */
-  hurry(): void {
-    this.#deps.pace?.hurry(this.session.clientId);
+  flushBatch(): void {
+    this.#deps.batching?.hurry(this.session.clientId);
   }
 
   /**
    * Publishes the `subscribed` event for up to `max` new subscriptions. Programs react to the event by sending
    * messages, so, like the SUBACK, it must wait until the subscription is in effect.
    */
-  announce(max = Infinity): void {
+  publishSubscribedEvents(max = Infinity): void {
     const subscriptions = this.#unannounced?.splice(0, max) ?? [];
     if (this.#unannounced?.length === 0) this.#unannounced = undefined;
     for (const { text, qos } of subscriptions) {
@@ -289,12 +289,12 @@ export class SessionEntry implements ConnectionRef, LastTopic {
       session.deliver(new Delivery(message, terms.qos, terms), clock.now());
       return;
     }
-    // `givenCount` counts the messages sent to the slot this way, for backpressure. The first one starts the polling
+    // `forwardedToSlotCount` counts the messages sent to the slot this way, for backpressure. The first one starts the polling
     // that reduces the count again.
-    session.givenCount += 1;
+    session.forwardedToSlotCount += 1;
     const command = { kind: 'give', clientId, terms, message: cluster.toBytes(message), job: undefined } as const;
     cluster.outbox.post([cluster.slotOf(clientId)], command);
-    if (session.givenCount === 1) clock.afterTurn(() => void this.#awaitSpace(session));
+    if (session.forwardedToSlotCount === 1) clock.afterTurn(() => void this.#awaitShortQueue(session));
   }
 
   /**
@@ -325,13 +325,13 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     for (const subscription of session.subscriptions.values()) this.#remove(subscription);
     if (session instanceof RemoteSession) return;
     for (const { shared = '', message } of session.takeShared(() => true)) {
-      this.#deps.share(shared, message, [this.clientId]);
+      this.#deps.passToOtherMember(shared, message, [this.clientId]);
     }
   }
 
   /** Waits for the sinks if that is configured. A code from 0x80 up is an MQTT failure, which needs no wait. */
   #awaitSinks(code: number): Outcome {
-    const { cluster, awaitsJobs } = this.#deps;
+    const { cluster, qos2AwaitsSinks: awaitsJobs } = this.#deps;
     if (code >= 0x80 || !awaitsJobs) return code;
     return new Promise((resolve) => {
       cluster.receipts.wait(this.clientId, (isDone) => resolve(isDone ? code : codes.busy));
@@ -343,21 +343,21 @@ export class SessionEntry implements ConnectionRef, LastTopic {
    * much faster than the client reads them, so its queue would overflow. The messages therefore count as pending, which
    * makes the session not ready, until a poll shows that the queue in the slot is short.
    */
-  async #awaitSpace(session: RemoteSession): Promise<void> {
+  async #awaitShortQueue(session: RemoteSession): Promise<void> {
     const { cluster, clock, limits } = this.#deps;
     const { clientId } = this;
-    const count = session.givenCount;
+    const count = session.forwardedToSlotCount;
     const response = await cluster.request(clientId, { kind: 'list', clientId });
     if (this.#hasEnded) return;
     if (
       response.kind !== 'clients' ||
       (response.clients[0]?.queued ?? 0) > Math.min(limits.queueMax / 4, shortQueueMax)
     ) {
-      clock.setTimer(after(clock.now(), spaceCheckMs), () => void this.#awaitSpace(session));
+      clock.setTimer(after(clock.now(), spaceCheckMs), () => void this.#awaitShortQueue(session));
       return;
     }
-    session.givenCount -= count;
-    if (session.givenCount > 0) void this.#awaitSpace(session);
+    session.forwardedToSlotCount -= count;
+    if (session.forwardedToSlotCount > 0) void this.#awaitShortQueue(session);
     this.#client.onDrain();
   }
 
@@ -430,7 +430,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
 
 const spaceCheckMs = 100;
 /**
- * Upper bound of the queue length that `#awaitSpace` treats as short. A queue without a length limit may still have a
+ * Upper bound of the queue length that `#awaitShortQueue` treats as short. A queue without a length limit may still have a
  * size limit.
  */
 const shortQueueMax = 1000;

@@ -12,7 +12,7 @@ export async function stopBroker(
 ): Promise<void> {
   const { clock } = context;
   // Wait until the bus events that are queued for the broker have been converted to MQTT messages, or refused.
-  const busDrained = busRoutes.whenTaken();
+  const busDrained = busRoutes.whenConverted();
   if (busDrained !== undefined) await busDrained;
   // Hand the sessions over before their clients reconnect to other brokers.
   if (cluster.peers.others.size > 0) await cluster.leave();
@@ -40,7 +40,7 @@ export async function stopBroker(
 async function moveClients(
   { peers }: BrokerParts['cluster'],
   clients: ReadonlySet<ConnectedClient>,
-  { clock, limits, reports, unfinished }: BrokerContext,
+  { clock, limits, reports, unroutedQos0Senders: unfinished }: BrokerContext,
   mover: ClientMover,
 ): Promise<void> {
   const spreadMs = Math.min(limits.moveClientsMs, spreadMsMax);

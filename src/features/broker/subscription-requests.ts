@@ -17,9 +17,13 @@ import { sleep } from '../../base/time/waiting.js';
 interface PendingSubscribe {
   readonly packet: SubscribePacket;
   /** The SUBACK code of each processed filter: its granted QoS, or the reason code of its refusal. */
-  readonly granted: number[];
+  readonly subackCodes: number[];
   /** The granted filters, whose retained messages are sent after the SUBACK. `isNew` is false for a repeated one. */
-  readonly added: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[];
+  readonly added: {
+    readonly subscription: Subscription;
+    readonly requested: SubscribeFilter;
+    readonly isNew: boolean;
+  }[];
 }
 
 /** Filters per chunk. A filter with 30 levels takes about 0.1 ms. */
@@ -78,7 +82,7 @@ export class SubscriptionRequests {
   }
 
   subscribe(packet: SubscribePacket): 'more' | 'wait' | 'stop' {
-    const request: PendingSubscribe = { packet, granted: [], added: [] };
+    const request: PendingSubscribe = { packet, subackCodes: [], added: [] };
     if (packet.filters.length > chunkFiltersMax) {
       void this.#subscribeInChunks(request);
       return 'wait';
@@ -92,14 +96,14 @@ export class SubscriptionRequests {
    * the packet took long too.
    */
   async #subscribeInChunks(request: PendingSubscribe): Promise<void> {
-    const { context, entry } = this.#deps;
+    const { context, sessionEntry: entry } = this.#deps;
     const { clock } = context;
     this.isWaiting = true;
     let waits: readonly Promise<unknown>[] | 'stop' = [];
-    while (request.granted.length < request.packet.filters.length) {
+    while (request.subackCodes.length < request.packet.filters.length) {
       await Promise.all(waits);
       await awaitChunk(clock);
-      if (entry.unannouncedCount > unannouncedMax) entry.announce(chunkFiltersMax);
+      if (entry.unannouncedCount > unannouncedMax) entry.publishSubscribedEvents(chunkFiltersMax);
       waits = this.#deps.client.isOpen() ? this.#subscribeChunk(request) : 'stop';
       if (waits === 'stop') return;
     }
@@ -107,7 +111,7 @@ export class SubscriptionRequests {
     if (this.#deps.client.isOpen()) this.#sendSuback(request);
     while (entry.unannouncedCount > 0 && this.#deps.client.isOpen()) {
       await awaitChunk(clock);
-      entry.announce(chunkFiltersMax);
+      entry.publishSubscribedEvents(chunkFiltersMax);
     }
     this.isWaiting = false;
     if (this.#deps.client.isOpen()) this.#deps.client.proceed();
@@ -116,10 +120,10 @@ export class SubscriptionRequests {
   /** Processes the next chunk of filters. Returns the promises that SUBACK must wait for. */
   #subscribeChunk({
     packet: { filters, properties },
-    granted,
+    subackCodes: granted,
     added,
   }: PendingSubscribe): readonly Promise<unknown>[] | 'stop' {
-    const { entry, context, session, device, client } = this.#deps;
+    const { sessionEntry: entry, context, session, device, client } = this.#deps;
     const waits: Promise<unknown>[] = [];
     const filtersMax = findPacketFiltersMax(context.limits);
     const from = granted.length;
@@ -127,11 +131,11 @@ export class SubscriptionRequests {
     const end = from < filtersMax ? Math.min(from + chunkFiltersMax, filtersMax) : from + chunkRefusalsMax;
     // The filters of a persistent session (`isStored`) count towards the quota only after the node that stores the
     // session has received them. Count the new ones here, so that a single chunk cannot exceed the quota.
-    let uncounted = 0;
+    let uncountedFilters = 0;
     for (const requested of filters.slice(from, end)) {
       const subscription =
         granted.length < filtersMax
-          ? this.#toSubscription(requested, properties.subscriptionIds?.[0], uncounted)
+          ? this.#toSubscription(requested, properties.subscriptionIds?.[0], uncountedFilters)
           : codes.quota;
       if (subscription === 'protocol-error') {
         return client.violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
@@ -147,24 +151,24 @@ export class SubscriptionRequests {
         continue;
       }
       const isNew = !session.subscriptions.has(subscription.text);
-      if (isNew && entry.isStored) uncounted += 1;
+      if (isNew && entry.isStored) uncountedFilters += 1;
       const wait = entry.subscribe(subscription);
       if (wait !== undefined) waits.push(wait);
-      added.push({ subscription, wanted: requested, isNew });
+      added.push({ subscription, requested: requested, isNew });
       granted.push(subscription.qos);
       device?.onSubscribe(subscription.text, subscription.qos);
     }
     return waits;
   }
 
-  #sendSuback({ packet: { packetId }, granted, added }: PendingSubscribe): void {
+  #sendSuback({ packet: { packetId }, subackCodes: granted, added }: PendingSubscribe): void {
     // `terms` is what was negotiated at CONNECT, such as the protocol level.
-    const { terms, entry, client } = this.#deps;
+    const { terms, sessionEntry: entry, client } = this.#deps;
     client.send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
     for (const addition of added) {
-      this.#sendRetained(addition.subscription, addition.wanted.retainHandling, addition.isNew);
+      this.#sendRetained(addition.subscription, addition.requested.retainHandling, addition.isNew);
     }
-    entry.announce(chunkFiltersMax);
+    entry.publishSubscribedEvents(chunkFiltersMax);
   }
 
   unsubscribe({ packetId, filters }: UnsubscribePacket): 'more' | 'wait' {
@@ -203,7 +207,7 @@ export class SubscriptionRequests {
 
   /** Removes subscriptions. Returns the promises that the response must wait for. */
   #removeFilters(filters: readonly string[]): readonly Promise<unknown>[] {
-    const { entry, device } = this.#deps;
+    const { sessionEntry: entry, device } = this.#deps;
     for (const text of filters) {
       this.#retained?.delete(text);
       device?.onUnsubscribe(text);
@@ -278,7 +282,11 @@ export class SubscriptionRequests {
   #sendRetained(subscription: Subscription, handling: 0 | 1 | 2, isNew: boolean): void {
     // A shared subscription gets no retained messages (MQTT 5, section 4.8.2).
     if (subscription.group !== undefined || handling === 2 || (handling === 1 && !isNew)) return;
-    this.#retained ??= new RetainedSender(this.#deps.context, this.#deps.entry, () => (this.#retained = undefined));
+    this.#retained ??= new RetainedSender(
+      this.#deps.context,
+      this.#deps.sessionEntry,
+      () => (this.#retained = undefined),
+    );
     this.#retained.add(subscription);
   }
 }

@@ -43,7 +43,7 @@ export const kickOfTenant: TenantCall<string, boolean> = {
 
 /** Scopes the list of retained messages to a tenant. */
 export const retainedOfTenant: TenantCall<ListQuery, ShownRetained> = {
-  input: (query, tenant) => translate(query, (topic) => mqttRootOf(tenant) + topic),
+  input: (query, tenant) => mapQueryTopics(query, (topic) => mqttRootOf(tenant) + topic),
   output: (message, tenant) => {
     const root = mqttRootOf(tenant);
     return message.topic.startsWith(root) ? { ...message, topic: message.topic.slice(root.length) } : undefined;
@@ -56,7 +56,7 @@ export const removeRetainedOfTenant: TenantCall<string, number> = {
   output: unchanged,
 };
 
-function translate(query: ListQuery, toCluster: (text: string) => string): ListQuery {
+function mapQueryTopics(query: ListQuery, toCluster: (text: string) => string): ListQuery {
   if (typeof query === 'string') return toCluster(query);
   const [text, after] = query;
   return after === '' ? toCluster(text) : [toCluster(text), toCluster(after)];

@@ -13,15 +13,14 @@ import { runningBrokersOf } from './running-brokers.js';
 /**
  * Returns the broker's contribution to the search for the data of tenants, by which a tenant's storage is measured and
  * its data is deleted with it. The broker has sessions with their wills and queues, and retained and delayed messages.
- * The feature loader requires the export name `extend`.
  *
- * Each item is reported with its tenant and a function that removes it. `search.own` is for an item that only this node
- * reports, and `search.shared` for one that several nodes may report.
+ * Each item is reported with its tenant and a function that removes it. `search.reportLocal` is for an item that only this node
+ * reports, and `search.reportShared` for one that several nodes may report.
  */
-export function extend(host: FeatureHost): TenantPart {
+export function createExtension(host: FeatureHost): TenantPart {
   return async (search) => {
     for (const broker of runningBrokersOf(host)) await searchSlots(host, broker, search);
-    if (host.rpc.instances(brokerContract).length === 0) await searchDirectory(host, search);
+    if (host.rpc.instances(brokerContract).length === 0) await searchDataDirectory(host, search);
   };
 }
 
@@ -32,13 +31,13 @@ export function extend(host: FeatureHost): TenantPart {
 async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantSearch): Promise<void> {
   // `shareTurns` returns a loop function that yields to the event loop now and then.
   const forEachSliced = shareTurns(host.parts.clock);
-  // `role` manages which node owns each slot. The search is marked incomplete if some slot has no owner.
-  reportUnowned(host, search, slots.role);
-  for (const index of Array.from(slots.role.owned())) {
-    await forEachSliced(slots.role.records(index), ([key, value]) => {
+  // `placedRole` manages which node owns each slot. The search is marked incomplete if some slot has no owner.
+  reportUnowned(host, search, slots.placedRole);
+  for (const index of Array.from(slots.placedRole.owned())) {
+    await forEachSliced(slots.placedRole.records(index), ([key, value]) => {
       const name = key.slice(1);
       if (key.startsWith(keyPrefixes.client)) {
-        search.own('MQTT sessions', findTenant(name), () =>
+        search.reportLocal('MQTT sessions', findTenant(name), () =>
           slots.change(index, ({ clients }) => {
             const client = clients.all.get(name);
             if (client !== undefined) clients.revoke(client);
@@ -46,14 +45,14 @@ async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantS
         );
       } else if (key.startsWith(delayedKeyPrefix)) {
         const tenant = findMqttTenant(findDelayedTopic(value) ?? '');
-        search.own(
+        search.reportLocal(
           'delayed messages',
           tenant,
           () => slots.change(index, ({ delayed }) => delayed.delete(key)),
           value.length,
         );
       } else if (key.startsWith(keyPrefixes.retained)) {
-        search.own(
+        search.reportLocal(
           'retained messages',
           findMqttTenant(name),
           () => slots.change(index, ({ retained }) => retained.delete(key)),
@@ -68,18 +67,18 @@ async function searchSlots(host: FeatureHost, { slots }: Broker, search: TenantS
  * Searches the records in the data directory when no broker runs, because the next broker would load them. Their
  * removal fails, because only a broker can change them on all their replicas.
  */
-function searchDirectory(host: FeatureHost, search: TenantSearch): Promise<void> {
+function searchDataDirectory(host: FeatureHost, search: TenantSearch): Promise<void> {
   return shareTurns(host.parts.clock)(readStoredRecords(host, 'mqtt'), ([key, value]) => {
     if (key.startsWith(keyPrefixes.client)) {
-      search.shared('MQTT sessions', findTenant(key.slice(1)), needBroker);
+      search.reportShared('MQTT sessions', findTenant(key.slice(1)), throwNoBroker);
     } else if (key.startsWith(delayedKeyPrefix)) {
-      search.shared('delayed messages', findMqttTenant(findDelayedTopic(value) ?? ''), needBroker);
+      search.reportShared('delayed messages', findMqttTenant(findDelayedTopic(value) ?? ''), throwNoBroker);
     } else if (key.startsWith(keyPrefixes.retained)) {
-      search.shared('retained messages', findMqttTenant(key.slice(1)), needBroker);
+      search.reportShared('retained messages', findMqttTenant(key.slice(1)), throwNoBroker);
     }
   });
 }
 
-function needBroker(): never {
+function throwNoBroker(): never {
   throw new ClusterError('unavailable', 'no MQTT broker runs: start it again');
 }

@@ -9,7 +9,7 @@ export interface QuotaSources {
   /** Provides the quotas of accounts and tenants. */
   readonly access?: Pick<FixedAccess, 'rightsOf'> & Partial<Pick<Access, 'findTenant'>>;
   /** The quotas of a user whose account specifies none. */
-  readonly usual?: Quotas | undefined;
+  readonly defaultQuotas?: Quotas | undefined;
   /** If false, user names are unverified, so all clients share one quota. */
   readonly verifiesUsers: boolean;
 }
@@ -42,7 +42,7 @@ export class UserQuotas implements SlotUsage {
    * the tenant's name, only without its quotas.
    */
   payerOf(user: string | undefined, tenant: string | undefined): Payer {
-    const { access, usual = noQuotas, verifiesUsers } = this.#sources;
+    const { access, defaultQuotas: usual = noQuotas, verifiesUsers } = this.#sources;
     // Unverified users share the owner with the empty name.
     const owner = verifiesUsers || tenant !== undefined ? (user ?? '') : '';
     const payer = { owner, quotas: access?.rightsOf(owner).quotas ?? usual };

@@ -24,7 +24,7 @@ export const withoutQueue: SubscribeOptions = { concurrencyMax: Infinity };
  * refused. Other events cannot be refused, so at twice this size `OrderedTaskQueue` stops yielding and runs tasks
  * synchronously.
  */
-const readyBytesMax = 33_554_432;
+const encodedBytesMax = 33_554_432;
 /** Approximate memory of a waiting event, without its payload. */
 const eventBytes = 1024;
 /** Number of already encoded events that are converted between two yields to the event loop. */
@@ -48,7 +48,7 @@ interface WaitingEvent {
   /** The callbacks that get the message, one for each subscription that has received the event. */
   readonly handlers: MessageHandler[];
   /** The promise that `add` returns for this event. */
-  taken?: ConversionResult;
+  result?: ConversionResult;
 }
 
 /**
@@ -108,14 +108,14 @@ export class WaitingEvents {
   add(event: BusEvent, topic: string, handler: MessageHandler): ConversionResult {
     const last = this.#lastOfTopic.get(event.topic);
     // The broker's other subscription has just queued the same event.
-    if (last?.event === event && last.taken !== undefined) {
+    if (last?.event === event && last.result !== undefined) {
       last.handlers.push(handler);
-      return last.taken;
+      return last.result;
     }
     const refusal = this.#refusals.get(event);
     if (refusal !== undefined) return refusal;
     const kind = isLong(event) ? 'long' : 'ready';
-    const bytesMax = kind === 'long' ? shareOfHeap('longEventsOfEdges', readHeapLimit()) : readyBytesMax;
+    const bytesMax = kind === 'long' ? shareOfHeap('longEventsOfEdges', readHeapLimit()) : encodedBytesMax;
     if (!isFromOtherCluster(event) || this.#bytes[kind] < bytesMax) return this.#enqueue(event, topic, kind, handler);
     const refused = Promise.resolve(this.#refuse(event, 'overloaded', tooManyWaitingMessage));
     this.#refusals.set(event, refused);
@@ -147,10 +147,10 @@ export class WaitingEvents {
     this.#lastOfPublisher.set(publisherOf(event), waiting);
     this.#bytes[kind] += bytes;
     this.#messagesLeft += 1;
-    waiting.taken = new Promise((resolve, reject) => {
+    waiting.result = new Promise((resolve, reject) => {
       this.#tasks.add(this.#convert(waiting, resolve, reject), kind === 'ready' ? bytes : 0);
     });
-    return waiting.taken;
+    return waiting.result;
   }
 
   *#convert(

@@ -381,7 +381,7 @@ export interface DevicePort {
    * True if this connection has not subscribed to commands. If the device connects to another node at about the same
    * time, the connection at that other node is then preferred.
    */
-  readonly givesWay?: boolean | undefined;
+  readonly yieldsToOtherNode?: boolean | undefined;
   /** Passes on a reply that a client has sent to another node. */
   answer?(reply: PortReply): void;
   /**
@@ -434,7 +434,7 @@ export interface AttachedDevice {
    * Stores the properties of a report that may still be refused. Its values are visible meanwhile. The returned
    * function MUST be called with the outcome.
    */
-  offer(report: ValidatedReport): (isAccepted: boolean) => void;
+  storeTentatively(report: ValidatedReport): (isAccepted: boolean) => void;
   /**
    * Resolves with true once the latest values would survive a failure of this node. Returns `undefined` without
    * replication. With `lingers`, they may wait for a larger batch.

@@ -17,13 +17,13 @@ import { markUnsent } from './directory/command-outcome.js';
 export type Scoped<Input> = Input & { readonly scope?: readonly string[] | undefined };
 
 /** Adds the caller's scope to an input, and overrides any scope that it already has. */
-export function inScope<Input>(input: Input, { deviceScope }: Requester): Scoped<Input> {
+export function withCallerScope<Input>(input: Input, { deviceScope }: Requester): Scoped<Input> {
   return { ...input, scope: deviceScope };
 }
 
 /** Forwards the RPC call of an outside client to the method that serves it, with the caller's scope added. */
 export function callInScope<Input, Output>(input: Input, request: RelayRequest<Input, Output>): Promise<Output> {
-  return request.call(inScope(input, request.caller));
+  return request.call(withCallerScope(input, request.caller));
 }
 
 /** Omits the products of the tenants in which the caller's scope has no devices. */
@@ -46,7 +46,7 @@ export function toFilter<Input extends { readonly label?: readonly string[] }>(
   if (labelPairs?.some(({ length }) => length < 2) === true) {
     throw new ClusterError('invalid-options', 'give a label as name=value');
   }
-  return inScope(
+  return withCallerScope(
     { ...otherFields, ...(labelPairs === undefined ? {} : { labels: Object.fromEntries(labelPairs) }) },
     caller,
   );

@@ -6,7 +6,7 @@ import { findTenant, toClusterName } from '../../base/tenant-names.js';
 import type { Devices } from './api.js';
 import type { Products } from './api/node-products.js';
 import type { Scoped } from './caller-scope.js';
-import { commandedBy, type SignedOptions } from './directory/cluster-commands.js';
+import { commandedBy, type OptionsWithIssuer } from './directory/cluster-commands.js';
 import { matches } from './directory/device-info.js';
 import { checkFilter } from './directory/device-lists.js';
 import type { NodeDevices } from './directory/node-devices.js';
@@ -88,6 +88,6 @@ function covers(scope: readonly string[] | undefined, target: string): boolean {
  * Adds the calling account and the signal to the options of a command. The account travels in a header, because an
  * earlier release refuses an input with an unknown field.
  */
-function withCaller(options: SignedOptions, { signal, headers }: CallContext): SignedOptions {
+function withCaller(options: OptionsWithIssuer, { signal, headers }: CallContext): OptionsWithIssuer {
   return { ...options, signal, [commandedBy]: headers[userHeader] };
 }

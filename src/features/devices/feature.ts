@@ -11,7 +11,7 @@ import type { Devices } from './api.js';
 import { devicesOf, devicesRef, loadDevices, secretPutsOf, desiredStateExtension } from './api/directory.js';
 import { deviceServices } from './api/device-services.js';
 import { toName } from './directory/device-name.js';
-import { convertIdleRecords, serveIsolatedRecords } from './directory/idle-records.js';
+import { reencryptIdleRecords, serveIsolatedRecords } from './directory/idle-records.js';
 import { removeDevice } from './remove-device.js';
 
 /** The devices of the cluster: their directory, products, protocols and listeners. */
@@ -31,7 +31,7 @@ export const devices = defineFeature({
   ],
   api: (host) => createApi(host),
   onRunning: (host) => {
-    convertIdleRecords(host, devicesOf(host));
+    reencryptIdleRecords(host, devicesOf(host));
     serveIsolatedRecords(host, () => loadDevices(host));
   },
 });

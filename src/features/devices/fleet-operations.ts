@@ -13,7 +13,7 @@ import { unchanged } from '../../host/operations/tenant-call.js';
 import { defineWire, idempotent, type Wire } from '../../host/operations/wire.js';
 import type { DeviceInfo, DevicePage, DeviceQuery, DeviceValues } from './api.js';
 import type { MqttDeviceListener } from './api/device-listeners.js';
-import { inScope, type Scoped, toFilter } from './caller-scope.js';
+import { withCallerScope, type Scoped, toFilter } from './caller-scope.js';
 import { anyState, filter, service } from './operation-inputs.js';
 
 type Call<Input, Output> = Wire<MethodDefinition<'call', Input, Output>>;
@@ -86,14 +86,14 @@ export function createFleetOperations({ list, read }: TableWires) {
       tenants: 'by-view',
       http: 'GET /api/devices/table',
       hasStrictQuery: true,
-      answer: async (
+      handleHttp: async (
         { property, limit = defaultRows, ...query },
         { invoke, caller, clock },
       ): Promise<DeviceTablePage> => {
         const { devices, next } = await invoke(list, toFilter({ ...query, limit: Math.min(limit, rowsMax) }, caller));
         const rows: Promise<DeviceTableRow>[] = [];
         for (const { settings: _settings, ...info } of devices) {
-          const row = invoke(read, inScope({ device: info.device }, caller), { timeoutMs: readTimeoutMs }).then(
+          const row = invoke(read, withCallerScope({ device: info.device }, caller), { timeoutMs: readTimeoutMs }).then(
             (values): DeviceTableRow => ({ ...info, ...pickValues(values, property) }),
             (error: unknown): DeviceTableRow => ({ ...info, values: {}, fault: withoutCode(errorText(error)) }),
           );
@@ -108,7 +108,7 @@ export function createFleetOperations({ list, read }: TableWires) {
       wire: listeners,
       tenants: { input: unchanged, output: (result) => ({ listeners: result.listeners }) },
       http: 'GET /api/devices/listeners',
-      answer: async (_input, { node: { rpc }, caller, options }): Promise<FleetListeners> => {
+      handleHttp: async (_input, { node: { rpc }, caller, options }): Promise<FleetListeners> => {
         const { answers } = await callEachNode(rpc, listeners, undefined, { ...options(), timeoutMs: readTimeoutMs });
         return {
           listeners: answers.flatMap(({ node, answer: { listeners: nodeListeners, ...nodeFields } }) =>

@@ -55,7 +55,7 @@ function createProductKind(node: HostNode): ResourceKind {
     const model = parsedModels.get(document) ?? finishNow(readProductDocument(document));
     // Validate the provisioning secrets, which may refer to environment variables. That happens here rather than in
     // `check`, because the node that checks a document may not have the variables. A tenant gets no access to them.
-    const provisioning = new DocumentField(document.fields, [], document.texts).part('provisioning');
+    const provisioning = new DocumentField(document.fields, [], document.texts).atAnySpelling('provisioning');
     readProvisioning(provisioning, model, document.tenant === undefined ? process.env : {});
     return model;
   };

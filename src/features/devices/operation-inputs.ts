@@ -21,7 +21,7 @@ export const service = {
 export const count = {
   ...defineWire(service, 'count', call<Scoped<DeviceFilter> | undefined, Record<DeviceState, number>>(idempotent)),
   // During a rolling upgrade, selects the nodes that are able to serve the request.
-  findAble: findForFilter,
+  findSupportingNodes: findForFilter,
 };
 
 /** The flag that chooses devices by their desired state. */

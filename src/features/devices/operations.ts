@@ -3,15 +3,15 @@
  *
  * The fields of an operation:
  * - `right`: the permission that it needs.
- * - `wire`: the RPC method of the directory. Its `findAble` selects the nodes that support a request during an upgrade.
+ * - `wire`: the RPC method of the directory. Its `findSupportingNodes` selects the nodes that support a request during an upgrade.
  * - `http`, `cli`: its route and its command. `commands` names hand-written commands that do the same, and `differs`
  *   notes how the route differs from them.
- * - `send`: converts the input to that of the method. `answer` replaces the whole default HTTP handler.
+ * - `send`: converts the input to that of the method. `handleHttp` replaces the whole default HTTP handler.
  * - `relay`: serves the method for a remote caller that has logged in with an account.
  * - `tenants`: translates between a tenant's own names and the cluster-wide ones.
  * - `audit`, `recorded`: which inputs go to the audit log, and how.
  *
- * The scope (`inScope`) lists the devices that the caller's account may use. In a command, `work` is the context
+ * The scope (`withCallerScope`) lists the devices that the caller's account may use. In a command, `work` is the context
  * through which it calls the cluster and prints.
  */
 import { call, stream } from '../../cluster/rpc/contract.js';
@@ -52,7 +52,7 @@ import {
   sendCommandAsCaller,
   callInScope,
   followInScope,
-  inScope,
+  withCallerScope,
   productsInScope,
   type Scoped,
   toFilter,
@@ -95,7 +95,7 @@ type Command = Omit<DeviceCommandOptions, 'signal'> & { readonly name: string; r
 
 const list = {
   ...defineWire(service, 'list', call<Scoped<DeviceQuery> | undefined, DevicePage>(idempotent)),
-  findAble: findForFilter,
+  findSupportingNodes: findForFilter,
 };
 const watch = defineWire(service, 'watch', stream<Scoped<DeviceFilter> | undefined, DeviceStatus>());
 const get = defineWire(service, 'get', call<DeviceInput, DeviceInfo>(idempotent));
@@ -129,7 +129,7 @@ const put = defineWire(
 
 const remove = {
   ...defineWire(service, 'remove', call<DeviceInput<{ history?: boolean }>, boolean>()),
-  findAble: findHistoryRemovers,
+  findSupportingNodes: findHistoryRemovers,
 };
 
 /** Returns the products of a node. */
@@ -147,14 +147,14 @@ const viewOne = {
   ...view,
   relay: callInScope,
   input: fields({ device }),
-  send: inScope<{ device: string }>,
+  toMethodInput: withCallerScope<{ device: string }>,
   commands: ['device info'],
 };
 /** Shared fields of the operations that change one device. */
 const changeOne = {
   ...manage,
   input: fields({ device }),
-  send: inScope<{ device: string }>,
+  toMethodInput: withCallerScope<{ device: string }>,
   relay: callInScope,
   tenants: deviceOfTenant,
   audit: ['device'],
@@ -174,7 +174,7 @@ export const operations = [
     }),
     wire: list,
     tenants: { input: toClusterQuery, output: toOwnPage },
-    send: toFilter,
+    toMethodInput: toFilter,
     relay: callInScope,
     http: 'GET /api/devices',
     commands: ['device ls'],
@@ -184,7 +184,7 @@ export const operations = [
     summary: 'count the devices in each state',
     input: fields(filter),
     wire: count,
-    send: toFilter,
+    toMethodInput: toFilter,
     relay: callInScope,
     http: 'GET /api/devices/count',
     tenants: { input: toClusterQuery, output: unchanged },
@@ -218,10 +218,10 @@ export const operations = [
     input: fields(filter),
     wire: watch,
     tenants: { input: toClusterQuery, output: findOwnRow },
-    relay: (input, { items, caller }) => items(inScope(input, caller)),
+    relay: (input, { items, caller }) => items(withCallerScope(input, caller)),
     http: 'GET /api/devices/live',
     events: itemEvents,
-    answer: (input, request) => followInScope(request, 'view', watch, toFilter(input, request.caller)),
+    handleHttp: (input, request) => followInScope(request, 'view', watch, toFilter(input, request.caller)),
     commands: ['device watch'],
   }),
   defineCommand({
@@ -287,7 +287,7 @@ export const operations = [
     tenants: { input: toClusterHistory, output: unchanged },
     relay: readHistory,
     http: 'GET /api/devices/history',
-    answer: async (input, request): Promise<{ points: readonly DevicePoint[]; hint?: string }> => {
+    handleHttp: async (input, request): Promise<{ points: readonly DevicePoint[]; hint?: string }> => {
       try {
         return { points: await readHistory(input, request) };
       } catch (error) {
@@ -313,7 +313,7 @@ export const operations = [
     http: 'POST /api/devices/command',
     audit: ['device', 'name'],
     recorded: { isFrequent: true },
-    answer: (input, request) => sendCommandAsCaller(request, command, inScope(input, request.caller)),
+    handleHttp: (input, request) => sendCommandAsCaller(request, command, withCallerScope(input, request.caller)),
     commands: ['device command'],
   }),
   defineOperation({
@@ -322,11 +322,11 @@ export const operations = [
     input: fields({ ...filter, product: required('a product, or * for all'), ...commandFields }),
     wire: commandAll,
     tenants: { input: toClusterCommand, output: findOwnRow },
-    relay: (input, { items, caller }) => items(inScope(input, caller)),
+    relay: (input, { items, caller }) => items(withCallerScope(input, caller)),
     http: 'POST /api/devices/command-all',
     events: itemEvents,
     audit: ['product', 'parent', 'label', 'filter', 'name'],
-    answer: (input, request) => {
+    handleHttp: (input, request) => {
       const {
         product: productName,
         parent,
@@ -385,7 +385,7 @@ export const operations = [
     ...changeOne,
     summary: 'cancel a queued command',
     input: fields({ device, id: required('the id of the kept command') }),
-    send: inScope<{ device: string; id: string }>,
+    toMethodInput: withCallerScope<{ device: string; id: string }>,
     wire: cancel,
     audit: ['device', 'id'],
     http: 'POST /api/devices/cancel',
@@ -423,7 +423,7 @@ export const operations = [
     http: 'POST /api/devices/put',
     audit: ['device'],
     recorded: { isFrequent: true },
-    answer: putInScope,
+    handleHttp: putInScope,
     relay: putInScope,
     cli: {
       usage: 'device put <device>',
@@ -468,7 +468,7 @@ export const operations = [
     ...changeOne,
     summary: 'delete a device and disconnect it',
     input: fields({ device, history: flag('--history', 'also delete its readings, events and alarms', boolean()) }),
-    send: inScope<{ device: string; history?: boolean }>,
+    toMethodInput: withCallerScope<{ device: string; history?: boolean }>,
     wire: remove,
     audit: ['device', ['history', 'with its history', '']],
     http: 'POST /api/devices/remove',
@@ -483,7 +483,7 @@ export const operations = [
     wire: productsWire,
     http: 'GET /api/products',
     tenants: productsOfTenant,
-    answer: async (_input, { invoke, caller }) => productsInScope(await invoke(productsWire, undefined), caller),
+    handleHttp: async (_input, { invoke, caller }) => productsInScope(await invoke(productsWire, undefined), caller),
     relay: async (input, request) => productsInScope(await request.call(input), request.caller),
     cli: { usage: 'product ls', empty: 'the node has no product; add one with scalebus apply', lines: productToLine },
   }),
@@ -495,7 +495,7 @@ export const devicesContract = contractOf(service, operations);
 function readHistory(input: WireInput<typeof history>, request: OperationRequest): Promise<readonly DevicePoint[]> {
   if (input.stream !== undefined) request.caller.require('follow', input.stream);
   if (input.bridge !== undefined) request.caller.require('view', 'bridges');
-  return request.invoke(history, inScope(input, request.caller));
+  return request.invoke(history, withCallerScope(input, request.caller));
 }
 
 /** Adds or changes a device on behalf of a caller. `get` rejects for a device outside the caller's scope. */
@@ -503,10 +503,12 @@ async function putInScope(input: WireInput<typeof put>, request: OperationReques
   // Commands travel through the parent, so it must be one of the caller's devices too.
   const parent = readField(input.entry, 'parent');
   if (request.caller.deviceScope !== undefined && typeof parent === 'string' && parent !== '') {
-    await request.invoke(get, inScope({ device: parent }, request.caller));
+    await request.invoke(get, withCallerScope({ device: parent }, request.caller));
   }
   const isRegistered = async (): Promise<boolean> =>
-    (await request.invoke(get, inScope({ device: input.device }, request.caller))).registered;
+    (await request.invoke(get, withCallerScope({ device: input.device }, request.caller))).registered;
   // A new device is refused while the node has no heap to spare for the caller. A registered one can still be changed.
-  return putWithinHeap(input.device, request, isRegistered, () => request.invoke(put, inScope(input, request.caller)));
+  return putWithinHeap(input.device, request, isRegistered, () =>
+    request.invoke(put, withCallerScope(input, request.caller)),
+  );
 }

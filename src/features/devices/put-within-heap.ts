@@ -22,7 +22,11 @@ export async function putWithinHeap<Result extends string>(
   const result = await put();
   if (result === 'added') {
     // The device's record stays in memory after the request has ended, so it keeps counting toward the caller's usage.
-    usage.left.register(principal.owner, toClusterName(principal.scope.tenant?.name, toName(device)), heapCosts.record);
+    usage.leftoverDevices.register(
+      principal.owner,
+      toClusterName(principal.scope.tenant?.name, toName(device)),
+      heapCosts.record,
+    );
   }
   return result;
 }

@@ -14,7 +14,7 @@ export async function removeDevice(host: FeatureHost, device: DeviceName, option
   const withHistory = readField(options, 'history') ?? false;
   checkFlag('history', withHistory);
   // The store of the device's past readings, events and alarms.
-  const history = withHistory === true ? await loadRecorded(host) : undefined;
+  const history = withHistory === true ? await loadHistory(host) : undefined;
   // Remove the history first: if that fails, the device still exists, and the caller can retry. The device can still
   // report until it is removed, so remove the history again afterwards.
   await history?.remove(name);
@@ -24,6 +24,6 @@ export async function removeDevice(host: FeatureHost, device: DeviceName, option
 }
 
 /** Loads the extension that the feature `history` provides, on first use. */
-export async function loadRecorded(host: FeatureHost): Promise<RecordedHistory> {
+export async function loadHistory(host: FeatureHost): Promise<RecordedHistory> {
   return must((await host.loadExtensions(recordedHistory))[0], 'the feature history');
 }

@@ -26,7 +26,7 @@ import { dataKeysOf } from '../../host/node-data-keys.js';
 import { checkUsable } from '../../host/running-node.js';
 import { devicesContract } from './operations.js';
 import { usageOf } from '../../host/node-usage.js';
-import { loadRecorded, removeDevice } from './remove-device.js';
+import { loadHistory, removeDevice } from './remove-device.js';
 import { devicesHandlers } from './devices-service.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
@@ -40,7 +40,7 @@ import {
   desiredStateExtension,
 } from './api/directory.js';
 import { historyNotesOf } from './api/history-notes.js';
-import { messageHoldOf } from './api/message-hold.js';
+import { rolloutHooksOf } from './api/message-hold.js';
 import { productsOf } from './api/node-products.js';
 import { serveSecrets } from './provisioning/serve-secrets.js';
 import { hasStoredRole, watchRole } from '../../state/placement/api/stored-roles.js';
@@ -73,25 +73,25 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const eventCounts: Record<string, number> = {};
   const dataKeys = dataKeysOf(node);
   // The epoch of a member changes when it restarts.
-  const members = new Map<string, number>();
+  const epochByMember = new Map<string, number>();
   const context: DirectoryContext = {
     bus,
     clock,
     random: parts.random.fork('devices'),
     logger,
     count: (event) => void (eventCounts[event] = (eventCounts[event] ?? 0) + 1),
-    members,
+    members: epochByMember,
     self: node,
     products: productsOf(node),
     throttle: createDirectoryBudget(clock),
     uptime: uptimeOf(node),
     notes: historyNotesOf(node),
-    hold: messageHoldOf(node),
+    hold: rolloutHooksOf(node),
     dataKeys,
     onPlainSecret: () => node.storage && dataKeys.warnOfPlainText(),
   };
   const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
-  const durable = await openDurable(node, context, wire);
+  const durable = await openValueLog(node, context, wire);
   checkUsable(node);
   const devices = new NodeDevices(context, {
     placement,
@@ -108,19 +108,19 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     loadDesiredState: async () =>
       must((await node.loadExtensions(desiredStateExtension))[0], 'the code of desired state'),
   });
-  const learnVersions = createVersionLearner(node, devices);
+  const syncVersions = createVersionSync(node, devices);
   const membersSubscription = node.members$.subscribe(() => {
-    learnVersions();
-    if (updateEpochs(members, node.members())) devices.onMembersChanged();
+    syncVersions();
+    if (updateEpochs(epochByMember, node.members())) devices.onMembersChanged();
   });
   // Treat a new link to a member like a change of membership. While the link was down, the peer may have considered
   // this node gone, even if the member list here never changed.
   const unlisten = parts.links().listen(({ link }) => {
-    if (members.has(link.peer.name)) devices.onMembersChanged();
+    if (epochByMember.has(link.peer.name)) devices.onMembersChanged();
   });
-  const endedLogins = followEndedLogins(node, devices);
+  const revocationLog = followRevocations(node, devices);
   const unwatch = watchDesiredState(node, devices);
-  serveHolder(node, devices, endedLogins);
+  serveHolder(node, devices, revocationLog);
   serveDevices(node, devices);
   const unlistenTenants = parts.access.whenTenants(() => devices.host.followTenants());
   const metrics = registerMetrics(node, devices, eventCounts);
@@ -128,7 +128,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     await devices.stop();
     membersSubscription.unsubscribe();
     for (const unlistenOne of [unlisten, unwatch, unlistenTenants]) unlistenOne();
-    endedLogins.stop();
+    revocationLog.stop();
     metrics.stop();
   };
   return { directory: devices, stop };
@@ -138,7 +138,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
  * Opens the value log, the on-disk backup of latest values, if replication is on. It is read before the directory
  * starts, so that the first reader gets the values from before a crash.
  */
-async function openDurable(
+async function openValueLog(
   node: FeatureHost,
   context: DirectoryContext,
   wire: DirectoryWire,
@@ -156,16 +156,16 @@ async function openDurable(
  * always above every version that the node has seen. A node that was away has missed some. If its clock is also slow,
  * it would give a new connection a lower version than an old one elsewhere, and the new connection would lose.
  */
-function createVersionLearner(node: FeatureHost, { host: { held } }: NodeDevices): () => void {
+function createVersionSync(node: FeatureHost, { host: { localDevices } }: NodeDevices): () => void {
   const holders = new Holders(node);
   let queried = new Set<string>();
   return () => {
     const previouslyQueried = queried;
-    queried = new Set(holders.listVersioned().filter((name) => name !== node.name));
+    queried = new Set(holders.listWithLastVersion().filter((name) => name !== node.name));
     for (const name of queried) {
       if (previouslyQueried.has(name)) continue;
       holders.lastVersion(name).then(
-        (version) => held.versions.see(version),
+        (version) => localDevices.versions.observe(version),
         (error: unknown) => {
           queried.delete(name);
           node.parts.logger.debug('a node has not reported its last version of devices', { node: name, error });
@@ -191,7 +191,7 @@ function historySourcesOf(node: FeatureHost, bridgeHistoryOf: HistorySources['of
   return {
     streams: node.api(streams),
     ofBridge: bridgeHistoryOf,
-    loadRecorded: () => loadRecorded(node),
+    loadRecorded: () => loadHistory(node),
     prefixOf: (edge) => node.parts.access.prefixOf?.(edge),
   };
 }
@@ -207,7 +207,7 @@ function watchDesiredState(node: FeatureHost, { desiredLoader }: NodeDevices): U
 function registerMetrics({ parts }: FeatureHost, devices: NodeDevices, events: Record<string, number>): CounterMetrics {
   return new CounterMetrics(parts, () => [
     deviceMetrics.events.reading(events),
-    deviceMetrics.unsent.reading(devices.host.held.outbox.size),
+    deviceMetrics.unsent.reading(devices.host.localDevices.outbox.size),
   ]);
 }
 
@@ -215,7 +215,7 @@ function registerMetrics({ parts }: FeatureHost, devices: NodeDevices, events: R
  * Creates the log of recent revocations, and applies those that this node has missed while it was unreachable. A
  * device's logins are revoked when it is removed, disabled or given a new secret.
  */
-function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: NodeDevices): EndedLogins {
+function followRevocations(node: FeatureHost, { host: { localDevices, overlaps } }: NodeDevices): EndedLogins {
   const { clock, logger } = node.parts;
   return new EndedLogins({
     clock,
@@ -234,29 +234,29 @@ function followEndedLogins(node: FeatureHost, { host: { held, overlaps } }: Node
         endsWills: true,
         late,
       });
-      if (reason === 'was removed') held.onRemoved(name, atMs, true);
+      if (reason === 'was removed') localDevices.onRemoved(name, atMs, true);
       // Stop charging the device's record to the account that created it.
-      if (reason === 'was removed') usageOf(node).left.unregister(name);
+      if (reason === 'was removed') usageOf(node).leftoverDevices.unregister(name);
     },
   });
 }
 
 /** Registers the service through which other nodes reach the devices of this node. */
-function serveHolder(node: FeatureHost, devices: NodeDevices, endedLogins: EndedLogins): void {
+function serveHolder(node: FeatureHost, devices: NodeDevices, revocationLog: EndedLogins): void {
   const { host, index, queries, desiredLoader } = devices;
   // Register the rotation service first. Other nodes take a node that has the holder service without it for an older
   // release, and refuse to rotate secrets.
   serveSecrets(node, devices);
-  const { held } = host;
+  const { localDevices } = host;
   node.rpc.register(
     holderContract,
     {
-      command: ({ name, order }, context) => host.command(name, order, cancelOf(context)),
-      relay: ({ name, order, route }, context) => host.relay(name, route, order, cancelOf(context)),
-      evict: (eviction) => held.evict(eviction),
-      endedSince: (sinceMs) => endedLogins.since(sinceMs),
+      command: ({ name, order: command }, context) => host.command(name, command, cancelOf(context)),
+      relay: ({ name, order: command, route }, context) => host.relay(name, route, command, cancelOf(context)),
+      evict: (eviction) => localDevices.evict(eviction),
+      endedSince: (sinceMs) => revocationLog.since(sinceMs),
       revoke: ({ name, reason, atMs, overlap }) => {
-        if (atMs !== undefined) endedLogins.add({ name, reason, atMs, ...(overlap && { overlap }) });
+        if (atMs !== undefined) revocationLog.add({ name, reason, atMs, ...(overlap && { overlap }) });
         // A secret rotation revokes nothing now, but only when the old secret expires.
         if (overlap !== undefined) return host.overlaps.add(overlap);
         // The application on this node may have set the secret from within its `authenticate` hook. The login that this
@@ -272,15 +272,15 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, endedLogins: Ended
         });
         // Disconnecting the device makes this node report it offline, and that report would recreate the removed
         // record.
-        if (reason === 'was removed') held.onRemoved(name, atMs, isLate);
+        if (reason === 'was removed') localDevices.onRemoved(name, atMs, isLate);
         // Stop charging the device's record to the account that created it.
-        if (reason === 'was removed') usageOf(node).left.unregister(name);
+        if (reason === 'was removed') usageOf(node).leftoverDevices.unregister(name);
       },
       removals: (names) => host.findRemovals(names),
-      activity: (name) => held.outbox.activityOf(name),
+      activity: (name) => localDevices.outbox.activityOf(name),
       search: (keys) => index.find(keys),
-      lastVersion: () => held.versions.last,
-      has: (name) => held.find(name) !== undefined,
+      lastVersion: () => localDevices.versions.last,
+      has: (name) => localDevices.find(name) !== undefined,
       // A client at another node has sent or subscribed for a device that is connected here.
       visit: (visit) => host.visits.receive(visit),
       // Reloads the desired state.

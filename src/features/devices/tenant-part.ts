@@ -10,16 +10,16 @@ import type { NodeDevices } from './directory/node-devices.js';
 
 /**
  * Returns the function that finds the device data of tenants, so that it can be counted, and deleted when a tenant is
- * removed. Every node runs it. The feature loader requires the name `extend`.
+ * removed. Every node runs it.
  *
  * The data consists of the records of devices, with their secrets, values and queued commands, and of the desired
  * values that are set for whole products and labels. Each item is reported to `search` with a function that deletes it.
  */
-export function extend(host: FeatureHost): TenantPart {
+export function createExtension(host: FeatureHost): TenantPart {
   return async (search) => {
     // Do not start the device directory on a node that does not run it and has none of its records on disk.
-    const isStored = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
-    if (!isStored && host.find(devicesRef) === undefined) return;
+    const hasRecordsOnDisk = host.storage !== undefined && hasStoredRole(host.storage.state, roleName);
+    if (!hasRecordsOnDisk && host.find(devicesRef) === undefined) return;
     const devices = await loadDevices(host);
     // The records are divided into slots, and each node searches the slots that it owns. Nobody searches a slot that
     // has no owner at the moment, so the search is then marked as incomplete.
@@ -28,7 +28,7 @@ export function extend(host: FeatureHost): TenantPart {
     for (const tenant of search.tenants) {
       // Every node finds the same desired values, so they are reported as shared and not as items of this node.
       for (const { target } of await devices.wanted(undefined, tenant)) {
-        search.shared('wanted values of products and labels', findTenant(target), () => devices.unwant(target));
+        search.reportShared('wanted values of products and labels', findTenant(target), () => devices.unwant(target));
       }
     }
   };
@@ -47,18 +47,18 @@ async function searchRecords({ parts }: FeatureHost, devices: NodeDevices, searc
     if (await devices.remove(name)) return;
     // `devices.remove` found no such device, although the record has data. So write the tombstone here. `removed` is
     // the time of the removal in microseconds.
-    const after = { ...noRecord, removed: Math.floor(parts.clock.wallMs()) * 1000 };
-    await records.write([{ name, before: records.read(name), after }]);
+    const tombstone = { ...noRecord, removed: Math.floor(parts.clock.wallMs()) * 1000 };
+    await records.write([{ name, before: records.read(name), after: tombstone }]);
   };
-  const hasContent = (name: string): boolean => {
-    const { claim, ended = [] } = records.read(name);
-    return claim !== undefined || ended.length > 0;
+  const hasStateOrOutcomes = (name: string): boolean => {
+    const { claim: onlineState, ended: commandOutcomes = [] } = records.read(name);
+    return onlineState !== undefined || commandOutcomes.length > 0;
   };
   for (const slot of Array.from(records.role.owned())) {
-    await records.walk(slot, (name, { hasEntry, hasKept }) => {
+    await records.walk(slot, (name, { hasEntry: isRegistered, hasQueuedCommands }) => {
       const tenant = findTenant(name);
-      if (search.includes(tenant) && (hasEntry || hasKept || hasContent(name))) {
-        search.own(devicesItemType, tenant, () => remove(name));
+      if (search.includes(tenant) && (isRegistered || hasQueuedCommands || hasStateOrOutcomes(name))) {
+        search.reportLocal(devicesItemType, tenant, () => remove(name));
       }
     });
   }

@@ -6,12 +6,12 @@ import { loadDevices } from './api/directory.js';
 /**
  * Returns the function that reports how many devices a tenant has registered, against its quota `registeredDevicesMax`.
  * The number is derived from the remaining capacity, which also decides whether a new device is refused, so the two
- * always agree. The feature loader requires the name `extend`.
+ * always agree.
  */
-export function extend(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse | undefined> {
+export function createExtension(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse | undefined> {
   return async ({ name, registeredDevicesMax: limit }) => {
     if (limit === undefined) return undefined;
-    const capacity = await (await loadDevices(host)).findCapacity(name);
-    return { quota: 'registeredDevicesMax', unit: 'count', limit, used: limit - (capacity ?? limit) };
+    const remaining = await (await loadDevices(host)).findCapacity(name);
+    return { quota: 'registeredDevicesMax', unit: 'count', limit, used: limit - (remaining ?? limit) };
   };
 }

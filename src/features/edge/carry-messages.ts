@@ -18,7 +18,7 @@ export interface Outbox<Message extends {}> {
  * would retain its last item while it is suspended. One message can take an eighth of the heap, and a channel can be
  * idle for days.
  */
-export function sendMessages<Message extends {}>(
+export function iterateOutbox<Message extends {}>(
   open: () => Outbox<Message>,
 ): AsyncIterableIterator<Message, undefined> {
   const end = { done: true, value: undefined } as const;

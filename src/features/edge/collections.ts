@@ -15,7 +15,7 @@ import type { HubPort } from './hub-port.js';
 import type { SourcePaths } from './source-paths.js';
 import type { StoppageParts } from './stoppage.js';
 
-export interface CollectionsParts extends StoppageParts {
+export interface SourceFollowersParts extends StoppageParts {
   readonly streams: NodeStreams;
   readonly local: LocalStreams;
   readonly paths: SourcePaths;
@@ -24,7 +24,7 @@ export interface CollectionsParts extends StoppageParts {
 }
 
 /** The records of the source `stream` that match `topics` are copied into the local stream `target`. */
-interface Collection {
+interface CopyTask {
   readonly target: string;
   readonly stream: string;
   readonly isAtHub: boolean;
@@ -43,12 +43,12 @@ const hubChunksAhead = 16;
  * A source is in this cluster or, if this cluster is an edge at a remote site, in its hub, the central cluster. Sources
  * on edges are not handled here, because edges push their records to the hub.
  */
-export class Collections {
-  readonly #parts: CollectionsParts;
+export class SourceFollowers {
+  readonly #parts: SourceFollowersParts;
   readonly #followers = new Map<string, Follower>();
   readonly #unlisten: readonly Unlisten[];
 
-  constructor(parts: CollectionsParts) {
+  constructor(parts: SourceFollowersParts) {
     this.#parts = parts;
     this.#unlisten = [parts.streams.listen(() => this.#update()), parts.hub.listen(() => this.#update())];
     this.#update();
@@ -72,14 +72,14 @@ export class Collections {
    * immediately.
    */
   #update(): void {
-    const desired = new Map(this.#collections().map((one) => [JSON.stringify(one), one]));
+    const desired = new Map(this.#listTasks().map((one) => [JSON.stringify(one), one]));
     for (const [key, follower] of this.#followers) {
       if (desired.has(key)) continue;
       follower.stop();
       this.#followers.delete(key);
     }
-    for (const [key, collection] of desired) {
-      const follower = this.#followers.get(key) ?? this.#create(collection);
+    for (const [key, task] of desired) {
+      const follower = this.#followers.get(key) ?? this.#createFollower(task);
       this.#followers.set(key, follower);
       follower.wake();
     }
@@ -89,7 +89,7 @@ export class Collections {
    * Lists the sources of all local streams. The result includes the id of the target's log only because it becomes part
    * of the follower's key: a target that is deleted and created again then gets new followers.
    */
-  #collections(): readonly (Collection & { readonly log: string })[] {
+  #listTasks(): readonly (CopyTask & { readonly log: string })[] {
     const { local } = this.#parts;
     return [...local.names()].flatMap((target) => {
       const definition = local.definitionOf(target) ?? {};
@@ -108,58 +108,58 @@ export class Collections {
     });
   }
 
-  #create(collection: Collection): Follower {
-    const { local, clock, logger, concerns } = this.#parts;
-    const { target, isAtHub } = collection;
-    const source = isAtHub ? this.#hubSource(collection) : this.#localSource(collection);
-    return new Follower({ source, target, local, clock, logger, concerns });
+  #createFollower(task: CopyTask): Follower {
+    const { local, clock, logger, concerns: health } = this.#parts;
+    const { target, isAtHub } = task;
+    const source = isAtHub ? this.#hubSource(task) : this.#localSource(task);
+    return new Follower({ source, target, local, clock, logger, concerns: health });
   }
 
   /**
    * Checks that no records would flow in a cycle of streams. That was checked when the target was defined, but another
    * node may have defined the other half of a cycle at the same time.
    */
-  async #checkPath(target: string): Promise<void> {
+  async #checkNoCycle(target: string): Promise<void> {
     await this.#parts.paths.check(target, this.#parts.local.definitionOf(target));
   }
 
   /** A source in this cluster. `hostOf` returns a client of the stream's leader. */
-  #localSource({ target, stream, topics: patterns }: Collection): FollowedSource {
+  #localSource({ target, stream, topics: patterns }: CopyTask): FollowedSource {
     const { streams } = this.#parts;
     return {
       text: stream,
       find: async () => {
-        await this.#checkPath(target);
+        await this.#checkNoCycle(target);
         return findLog(streams, stream);
       },
-      read: (log, sequence) => {
+      read: (generation, sequence) => {
         const from = { kind: 'sequence', sequence } as const;
-        const request = { stream, from, patterns, untilNow: false, tellsProgress: true, log };
+        const request = { stream, from, patterns, untilNow: false, tellsProgress: true, log: generation };
         return new PendingSource(async () => streams.hostOf(stream).read(request));
       },
       // The source retains records until its consumers have acknowledged them, so the target acts as a consumer. It has
       // stored all records below `before`.
-      stored: (before) => {
+      reportStored: (before) => {
         const request = { stream, consumer: `to.${target}`, settings: {} };
         return streams.hostOf(stream).acknowledge(request, before - 1, singleAttempt);
       },
     };
   }
 
-  #hubSource({ target, stream, topics }: Collection): FollowedSource {
+  #hubSource({ target, stream, topics }: CopyTask): FollowedSource {
     const { hub } = this.#parts;
     return {
       text: `${stream} of the hub`,
       find: async () => {
         const found = await hub.client.find({ stream }, singleAttempt);
-        await this.#checkPath(target);
+        await this.#checkNoCycle(target);
         return found;
       },
-      read: (log, from) => {
-        const request = { stream, log, from, ...(topics === undefined ? {} : { topics }) };
+      read: (generation, from) => {
+        const request = { stream, log: generation, from, ...(topics === undefined ? {} : { topics }) };
         return new RemoteChunks(hub.client.follow(request, { credit: hubChunksAhead, ...singleAttempt }));
       },
-      stored: (before) => hub.client.followed({ stream, target, before }, singleAttempt),
+      reportStored: (before) => hub.client.followed({ stream, target, before }, singleAttempt),
     };
   }
 }

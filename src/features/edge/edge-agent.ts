@@ -9,7 +9,7 @@ import { after, type CancelTimer, type Clock } from '../../base/clock.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { Random } from '../../base/random.js';
 import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
-import type { OwnStreams, StoredPlan } from './edge-streams.js';
+import type { EdgeStreams, StoredPlan } from './edge-streams.js';
 import type { HubConnection, OfferedStream, CollectedStream } from './hub-connection.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { Metrics } from '../../io/metrics/api.js';
@@ -21,9 +21,9 @@ import { describeLag, Upstream } from './upstream.js';
 export interface EdgeAgentParts extends StoppageParts {
   /** Connects to the first hub node that responds. */
   readonly dial: () => Promise<HubConnection>;
-  readonly streams: OwnStreams;
+  readonly streams: EdgeStreams;
   /** Persists the hub's plan and the position of each transfer across restarts. */
-  readonly memory: StoredPlan;
+  readonly storedPlan: StoredPlan;
   readonly clock: Clock;
   readonly random: Random;
   readonly metrics: Metrics;
@@ -73,7 +73,7 @@ const metricsIntervalMs = 1000;
 export class EdgeAgent {
   readonly #parts: EdgeAgentParts;
   /** Transfers by `keyOf`. They outlive connections. */
-  readonly #upstreams = new Map<string, Upstream>();
+  readonly #transfers = new Map<string, Upstream>();
   #hub: HubConnection | undefined;
   /** Streams last offered on the current connection. */
   #offered: readonly OfferedStream[] | undefined;
@@ -81,7 +81,7 @@ export class EdgeAgent {
    * The offer whose plan last stayed unchanged for `planStableMs`. Those of its streams that have no transfer need no
    * hold.
    */
-  #decided: readonly OfferedStream[] = [];
+  #settledStreams: readonly OfferedStream[] = [];
   /** Aborted when the local streams change, which makes the agent send a new offer. */
   #planning: AbortController | undefined;
   /** Number of dial attempts scheduled since the hub last responded. */
@@ -96,10 +96,10 @@ export class EdgeAgent {
   #cancelDial: CancelTimer = () => undefined;
   #cancelSave: CancelTimer = () => undefined;
   #cancelMetrics: CancelTimer = () => undefined;
-  #cancelDecision: CancelTimer = () => undefined;
+  #cancelRelease: CancelTimer = () => undefined;
   readonly #metrics: EdgeMetrics;
   /** Reports an error of the connection that only an operator can fix. */
-  readonly #stoppage: Stoppage;
+  readonly #connectionWarning: Stoppage;
   /** Wall-clock time since which the hub has been unreachable, or `undefined` while it responds. */
   #unreachableSinceMs: number | undefined;
   #unlisten: Unlisten = () => undefined;
@@ -107,20 +107,20 @@ export class EdgeAgent {
   constructor(parts: EdgeAgentParts) {
     this.#parts = parts;
     this.#metrics = new EdgeMetrics(parts.metrics);
-    this.#stoppage = new Stoppage('connection of this edge with its hub', parts);
+    this.#connectionWarning = new Stoppage('connection of this edge with its hub', parts);
     this.#unreachableSinceMs = parts.clock.wallMs();
   }
 
   /** Returns the lag of a stream, for each stream of the hub that collects it. */
   async infoOf(stream: string): Promise<readonly UpstreamInfo[]> {
     const infos = await this.#lagsOf(stream);
-    const stopped = this.#stoppage.reason;
+    const stopped = this.#connectionWarning.reason;
     return stopped === undefined ? infos : infos.map((info) => Object.assign({ stopped }, info));
   }
 
   async #lagsOf(stream: string): Promise<readonly UpstreamInfo[]> {
     const { streams, clock } = this.#parts;
-    const upstreams = [...this.#upstreams.values()].filter(({ wanted }) => wanted.stream === stream);
+    const upstreams = [...this.#transfers.values()].filter(({ wanted: request }) => request.stream === stream);
     if (upstreams.length > 0) return Promise.all(upstreams.map((upstream) => upstream.info()));
     // The stream has no transfer. If the hub has not yet decided whether it collects it, all its records count as
     // waiting.
@@ -133,14 +133,14 @@ export class EdgeAgent {
   }
 
   start(): void {
-    const { memory, streams } = this.#parts;
+    const { storedPlan: memory, streams } = this.#parts;
     // Restore the transfers before retention runs, so that no record is deleted that the hub has not stored.
-    for (const { wanted, log, position } of memory.load()) {
-      if (streams.find(wanted.stream)?.log === log) this.#addTransfer(wanted, position);
+    for (const { wanted: request, log, position } of memory.load()) {
+      if (streams.find(request.stream)?.log === log) this.#addTransfer(request, position);
     }
     this.#unlisten = streams.listen(() => {
       this.#endTransfersOfClosedStreams();
-      void this.#checkOffered();
+      void this.#replanIfStreamsChanged();
     });
     this.#scheduleSave();
     this.#scheduleMetrics();
@@ -153,24 +153,24 @@ export class EdgeAgent {
     this.#cancelDial();
     this.#cancelSave();
     this.#cancelMetrics();
-    this.#cancelDecision();
+    this.#cancelRelease();
     this.#save();
-    for (const upstream of this.#upstreams.values()) upstream.disconnect();
+    for (const upstream of this.#transfers.values()) upstream.disconnect();
     this.#hub?.close();
   }
 
   /** Ends the transfers of closed streams. A reopened stream needs a new transfer, which the next plan starts. */
   #endTransfersOfClosedStreams(): void {
-    for (const [key, { wanted }] of this.#upstreams) {
-      if (this.#parts.streams.find(wanted.stream) !== undefined) continue;
+    for (const [key, { wanted: request }] of this.#transfers) {
+      if (this.#parts.streams.find(request.stream) !== undefined) continue;
       this.#endTransfer(key);
-      this.#decided = this.#decided.filter(({ stream }) => stream !== wanted.stream);
+      this.#settledStreams = this.#settledStreams.filter(({ stream }) => stream !== request.stream);
       this.#planning?.abort();
     }
   }
 
   /** Sends a new offer if the local streams differ from the last one. */
-  async #checkOffered(): Promise<void> {
+  async #replanIfStreamsChanged(): Promise<void> {
     const hub = this.#hub;
     if (hub === undefined || this.#offered === undefined) return;
     const offered = await this.#parts.streams.offered();
@@ -192,10 +192,12 @@ export class EdgeAgent {
       logger.info('this edge lost its hub and dials again', { hub: hub.hub });
     } catch (error) {
       const text = 'this edge cannot reach its hub; what it records is kept and sent later';
-      if (!this.#isStopped && !this.#stoppage.report(error) && this.#dialAttempts === 0) logger.warn(text, { error });
+      if (!this.#isStopped && !this.#connectionWarning.report(error) && this.#dialAttempts === 0) {
+        logger.warn(text, { error });
+      }
     }
-    for (const upstream of this.#upstreams.values()) upstream.disconnect();
-    this.#cancelDecision();
+    for (const upstream of this.#transfers.values()) upstream.disconnect();
+    this.#cancelRelease();
     this.#hub?.close();
     this.#hub = undefined;
     this.#unreachableSinceMs ??= clock.wallMs();
@@ -208,18 +210,18 @@ export class EdgeAgent {
    * changed, so that the caller must call it again on the same connection, and with false if the connection has ended.
    */
   async #plan(hub: HubConnection): Promise<boolean> {
-    this.#cancelDecision();
+    this.#cancelRelease();
     this.#planning = new AbortController();
     const { signal } = this.#planning;
     const offered = await this.#parts.streams.offered();
     this.#offered = offered;
     // `offered` is asynchronous, so a stream may have been added while it ran.
-    void this.#checkOffered();
+    void this.#replanIfStreamsChanged();
     try {
       for await (const requested of hub.plan(offered, signal)) {
         this.#dialAttempts = 0;
         this.#workingSinceMs ??= this.#parts.clock.now();
-        this.#stoppage.end();
+        this.#connectionWarning.end();
         this.#unreachableSinceMs = undefined;
         this.#applyPlan(hub, requested);
         this.#scheduleRelease(offered, requested);
@@ -234,10 +236,10 @@ export class EdgeAgent {
   #scheduleRelease(offered: readonly OfferedStream[], requested: readonly CollectedStream[]): void {
     const { clock, streams } = this.#parts;
     const keys = new Set(requested.map(keyOf));
-    this.#cancelDecision();
-    this.#cancelDecision = clock.setTimer(after(clock.now(), planStableMs), () => {
-      for (const key of this.#upstreams.keys()) if (!keys.has(key)) this.#endTransfer(key);
-      this.#decided = offered;
+    this.#cancelRelease();
+    this.#cancelRelease = clock.setTimer(after(clock.now(), planStableMs), () => {
+      for (const key of this.#transfers.keys()) if (!keys.has(key)) this.#endTransfer(key);
+      this.#settledStreams = offered;
       streams.markDecided(offered);
       this.#save();
     });
@@ -264,12 +266,12 @@ export class EdgeAgent {
   /** Applies a plan of the hub: starts, resumes or disconnects the transfers. */
   #applyPlan(hub: HubConnection, requested: readonly CollectedStream[]): void {
     const keys = new Set(requested.map(keyOf));
-    for (const [key, upstream] of this.#upstreams) {
+    for (const [key, upstream] of this.#transfers) {
       if (upstream.log !== this.#parts.streams.find(upstream.wanted.stream)?.log) this.#endTransfer(key);
       else if (!keys.has(key)) upstream.disconnect();
     }
     for (const collected of requested) {
-      const existing = this.#upstreams.get(keyOf(collected));
+      const existing = this.#transfers.get(keyOf(collected));
       if (existing?.isConnectedTo(hub) === true) continue;
       // A new transfer holds all records, from sequence 1, until the hub has reported its position.
       (existing ?? this.#addTransfer(collected, 1))?.connect(hub, collected);
@@ -283,10 +285,10 @@ export class EdgeAgent {
 
   /** Ends a transfer and releases the records that it holds. */
   #endTransfer(key: string): void {
-    const upstream = this.#upstreams.get(key);
+    const upstream = this.#transfers.get(key);
     upstream?.disconnect();
     upstream?.release();
-    this.#upstreams.delete(key);
+    this.#transfers.delete(key);
   }
 
   #addTransfer(requested: CollectedStream, position: number): Upstream | undefined {
@@ -295,7 +297,7 @@ export class EdgeAgent {
     if (stream === undefined) return undefined;
     const metrics = this.#metrics;
     const upstream = new Upstream(requested, stream, { clock, logger, concerns, position, compressor, metrics });
-    this.#upstreams.set(keyOf(requested), upstream);
+    this.#transfers.set(keyOf(requested), upstream);
     return upstream;
   }
 
@@ -316,15 +318,15 @@ export class EdgeAgent {
     const { clock, streams, logger } = this.#parts;
     const names = new Set([
       ...streams.undecided(),
-      ...[...this.#upstreams.values()].map(({ wanted }) => wanted.stream),
+      ...[...this.#transfers.values()].map(({ wanted: request }) => request.stream),
     ]);
     try {
       const infos: (UpstreamInfo & { readonly stream: string })[] = [];
       for (const stream of names) for (const info of await this.infoOf(stream)) infos.push({ ...info, stream });
       // 0 means reachable, so an unreachable hub counts as at least 1 ms.
-      const awayMs =
+      const unreachableMs =
         this.#unreachableSinceMs === undefined ? 0 : Math.max(1, clock.wallMs() - this.#unreachableSinceMs);
-      this.#metrics.update(awayMs, infos);
+      this.#metrics.update(unreachableMs, infos);
     } catch (error) {
       // A stream was closed meanwhile, or the disk failed.
       logger.debug('the metrics of an edge are late', { error });
@@ -334,10 +336,10 @@ export class EdgeAgent {
 
   /** Persists the plan and the positions. A failed write is retried in the next period. */
   #save(): void {
-    const { memory, logger } = this.#parts;
-    const states = Array.from(this.#upstreams.values(), ({ wanted, log, position }) => ({ wanted, log, position }));
+    const { storedPlan: memory, logger } = this.#parts;
+    const states = Array.from(this.#transfers.values(), ({ wanted, log, position }) => ({ wanted, log, position }));
     try {
-      memory.save(states, this.#decided);
+      memory.save(states, this.#settledStreams);
       this.#isSaveFailing = false;
     } catch (error) {
       const text = 'an edge cannot store the progress of its hub; it keeps sending and retries';

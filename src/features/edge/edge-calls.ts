@@ -13,7 +13,7 @@ import type { Logger } from '../../base/logger.js';
 import { PushQueue } from '../../base/collections/push-queue.js';
 import { CallLink } from './call-link.js';
 import type { CallMessage } from './call-message.js';
-import { type Outbox, receiveMessages, sendMessages } from './carry-messages.js';
+import { type Outbox, receiveMessages, iterateOutbox } from './carry-messages.js';
 import type { EdgeMethods } from './edge-contract.js';
 import { viaHeader } from '../../cluster/access/system-names.js';
 import type { EdgeCall, MadeCalls } from './made-calls.js';
@@ -43,7 +43,7 @@ export interface EdgeCallsParts {
 
 /** Carries calls over a channel for as long as it is open. Yields the messages for the other side. */
 export function carryCalls(messages: AsyncIterable<CallMessage>, parts: EdgeCallsParts): AsyncIterable<CallMessage> {
-  return sendMessages(() => openCalls(messages, parts));
+  return iterateOutbox(() => openCalls(messages, parts));
 }
 
 function openCalls(

@@ -42,7 +42,7 @@ import { usageOf } from '../../host/node-usage.js';
 import type { Registry, RegistryState } from '../../state/registry/api.js';
 import { registry } from '../../state/registry/feature.js';
 import { type Preparation, withPreparation } from '../../cluster/rpc/serving/long-inputs.js';
-import { packMessage } from './pack-message.js';
+import { preEncodeMessage } from './pack-message.js';
 
 /** Maximum number of streams that one edge may offer. */
 const offeredMax = 10_000;
@@ -72,17 +72,17 @@ export function edgeHandlers(
   const { access } = host.options;
   const { bus, rpc } = host.clusterParts;
   const { clock, logger, metrics, readHeap, compressor = deflate } = host.environment;
-  const concerns = healthOf(host);
+  const health = healthOf(host);
   // For each log that an edge sends and each hub stream that it copies, the hub stores how far the copying has got. The
   // edge chooses the names of these positions, so their total memory must be limited.
-  const positions = new EdgePositions({ logger, concerns }, readHeap?.().limitBytes);
+  const positionLimit = new EdgePositions({ logger, concerns: health }, readHeap?.().limitBytes);
   const groupsOf = createGroupFinder(bus, clock);
   const authorizeEdge = (context: CallContext): Principal => admitEdge(access, context);
   const quotasOf = (context: CallContext): EdgeQuotas => createEdgeQuotas(usageOf(host), authorizeEdge(context));
-  const requireCollector = (target: string, context: CallContext): readonly StreamSource[] =>
+  const authorizeWrite = (target: string, context: CallContext): readonly StreamSource[] =>
     requireSources(streams, target, authorizeEdge(context));
   // Shared by the `calls` channels of all edges, so that a new channel can end the one that it replaces.
-  const running = new Map<string, () => void>();
+  const callChannelClosers = new Map<string, () => void>();
   const receiveStates = receiveEdgeStates(host);
   const storeTransfer = createRecordIntake(host, streams, codec);
   // The hub passes a value from an edge on to other nodes, edges and streams. Encoding a large one for each of them
@@ -90,14 +90,14 @@ export function edgeHandlers(
   // record extension of MessagePack only if the codec accepts it, because decoding it needs code generation, which a
   // node may forbid.
   const allowsRecordExtension = codec.createEncoder(new Set()).takesPacked === true;
-  const preEncode: Preparation = (message) => packMessage(message, allowsRecordExtension);
+  const preEncode: Preparation = (message) => preEncodeMessage(message, allowsRecordExtension);
   // The memory and rate limits that all `send` channels of one edge share. A change of the edge's account creates a new
   // `Principal` object, so the edge then gets new limits with its new quotas.
-  const limits = new WeakMap<Principal, Pick<StorePartsDeps, 'capacity' | 'throttle'>>();
+  const uploadLimitsByEdge = new WeakMap<Principal, Pick<StorePartsDeps, 'capacity' | 'throttle'>>();
   return {
     plan: ({ offered }, context) => {
       authorizeEdge(context);
-      return planFor({ streams, paths, logger, concerns, compressor }, offered, context);
+      return planFor({ streams, paths, logger, concerns: health, compressor }, offered, context);
     },
     live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(preEncode, (messages, context) => {
       const edge = authorizeEdge(context).name;
@@ -109,31 +109,39 @@ export function edgeHandlers(
     calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(preEncode, (messages, context) => {
       const { caller: edge } = context;
       const principal = authorizeEdge(context);
-      return carryCalls(messages, { rpc, logger, edge, peer: edge, principal, quotas: quotasOf(context), running });
+      return carryCalls(messages, {
+        rpc,
+        logger,
+        edge,
+        peer: edge,
+        principal,
+        quotas: quotasOf(context),
+        running: callChannelClosers,
+      });
     }),
     devices: (states, context) => receiveStates(states, authorizeEdge(context)),
     position: ({ stream, log }, context) => {
-      requireCollector(stream, context);
-      positions.admit(context.caller, 'log', stream, log);
+      authorizeWrite(stream, context);
+      positionLimit.admit(context.caller, 'log', stream, log);
       return callLeader(streams, stream, (leader) => leader.transferPosition(stream, log));
     },
     send: (messages, context) => {
       const open = (stream: string, log: string): ((transfer: Transfer) => Promise<number>) => {
-        requireCollector(stream, context);
-        positions.admit(context.caller, 'log', stream, log);
+        authorizeWrite(stream, context);
+        positionLimit.admit(context.caller, 'log', stream, log);
         return (transfer) =>
-          storeTransfer(transfer, { edge: authorizeEdge(context), stream, sources: requireCollector(stream, context) });
+          storeTransfer(transfer, { edge: authorizeEdge(context), stream, sources: authorizeWrite(stream, context) });
       };
       const edge = authorizeEdge(context);
-      const shared = limits.get(edge) ?? createLimits(host, edge);
-      limits.set(edge, shared);
+      const shared = uploadLimitsByEdge.get(edge) ?? createUploadLimits(host, edge);
+      uploadLimitsByEdge.set(edge, shared);
       return storeParts(messages, { open, compressor, ...shared });
     },
     cutOff: (_, context) => {
       authorizeEdge(context);
       return watchCutOff(host.api(registry), host.stopRequested, context.signal);
     },
-    ...followHandlers(access, streams, paths, positions),
+    ...followHandlers(access, streams, paths, positionLimit),
     ...fileHandlers(host, authorizeEdge),
     ...deviceRequestHandlers(host, authorizeEdge),
   };
@@ -148,7 +156,7 @@ function followHandlers(
   access: Access,
   streams: NodeStreams,
   paths: SourcePaths,
-  positions: EdgePositions,
+  positionLimit: EdgePositions,
 ): Pick<ServiceHandlers<EdgeMethods>, 'find' | 'follow' | 'followed' | 'feeding'> {
   const checkFollow = (stream: string, context: CallContext): void => requireFollow(admitEdge(access, context), stream);
   return {
@@ -166,18 +174,18 @@ function followHandlers(
     },
     followed: async ({ stream, target, before }, context) => {
       checkFollow(stream, context);
-      await positions.countStored(context.caller, stream, async () => {
+      await positionLimit.countStored(context.caller, stream, async () => {
         const { consumers = [] } = await streams.hostOf(stream).info(stream);
         return consumers.map(({ name }) => name);
       });
-      positions.admit(context.caller, 'follower', stream, target);
+      positionLimit.admit(context.caller, 'follower', stream, target);
       // The edge's position is stored as a consumer of the stream. `before` is the first sequence that it is missing.
       const request = { stream, consumer: `${context.caller}.${target}`, settings: {} };
       return streams.hostOf(stream).acknowledge(request, before - 1, singleAttempt);
     },
     feeding: ({ stream }, context) => {
       checkFollow(stream, context);
-      return paths.feedingOf(stream, context.caller);
+      return paths.listFeedingEdgeStreams(stream, context.caller);
     },
   };
 }
@@ -237,12 +245,19 @@ function requireFollow(edge: Principal, stream: string): void {
  * log is opened, as after a restart.
  */
 export async function findLog(streams: NodeStreams, stream: string): Promise<FoundLog> {
-  const { id: log, next, definition, lives } = await streams.hostOf(stream).sourceInfo(stream, singleAttempt);
+  const {
+    id: log,
+    next,
+    definition,
+    lives: generations,
+  } = await streams.hostOf(stream).sourceInfo(stream, singleAttempt);
   // With `copies: 2` and without `strict`, both replicas accept records during a partition, and merging them afterwards
   // moves records to other sequences. A reader can follow that only by generation, and would otherwise skip records. A
   // leader of an older release reports no generations, so such a stream is refused.
-  const isCollectable = lives !== undefined || definition.copies !== 2 || definition.strict === true;
-  if (log !== undefined && next !== undefined && isCollectable) return { log, next, ...(lives && { lives }) };
+  const isSafeToCopy = generations !== undefined || definition.copies !== 2 || definition.strict === true;
+  if (log !== undefined && next !== undefined && isSafeToCopy) {
+    return { log, next, ...(generations && { lives: generations }) };
+  }
   throw new ClusterError('incompatible', `the leader of stream ${stream} has an older release: update it`);
 }
 
@@ -267,7 +282,7 @@ async function* planFor(
   // A cycle is possible only if the edge has records from this hub.
   const hasRecordsFromHub = offered.some(({ from = [] }) => from.length > 0);
   let stoppages: Stoppage[] = [];
-  const hasValidPath = async ({ target }: CollectedStream): Promise<boolean> => {
+  const isFreeOfCycles = async ({ target }: CollectedStream): Promise<boolean> => {
     try {
       if (hasRecordsFromHub) await paths.check(target, streams.definitionOf(target));
       return true;
@@ -278,18 +293,18 @@ async function* planFor(
       return false;
     }
   };
-  const accepts = [compressor.name];
+  const acceptedCompressors = [compressor.name];
   try {
     let lastPlanJson = '';
     for (;;) {
       const candidates = streams.collectorsOf(caller, names);
       const previousStoppages = stoppages;
       stoppages = [];
-      const valid = await Promise.all(candidates.map(hasValidPath));
+      const valid = await Promise.all(candidates.map(isFreeOfCycles));
       for (const stoppage of previousStoppages) stoppage.end();
       const requested: CollectedStream[] = [];
       for (const [index, candidate] of candidates.entries()) {
-        if (valid[index] === true) requested.push({ ...candidate, accepts });
+        if (valid[index] === true) requested.push({ ...candidate, accepts: acceptedCompressors });
       }
       const planJson = JSON.stringify(requested);
       if (planJson !== lastPlanJson) yield requested;
@@ -314,6 +329,6 @@ function checkFollowedPatterns(patterns: readonly string[] = []): void {
 }
 
 /** Creates the memory and rate limits for the records that one edge sends. */
-function createLimits(host: FeatureHost, edge: Principal): Pick<StorePartsDeps, 'capacity' | 'throttle'> {
+function createUploadLimits(host: FeatureHost, edge: Principal): Pick<StorePartsDeps, 'capacity' | 'throttle'> {
   return { capacity: new EdgeCapacity(), throttle: createRecordThrottle(usageOf(host), edge, host.environment.clock) };
 }

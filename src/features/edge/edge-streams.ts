@@ -26,7 +26,7 @@ export interface SentStreamState {
 }
 
 /** Gives `EdgeAgent` access to the streams that this node hosts, except file streams. */
-export class OwnStreams {
+export class EdgeStreams {
   readonly #streams: NodeStreams;
   readonly #local: LocalStreams;
   readonly #holds: InitialHolds;
@@ -46,7 +46,7 @@ export class OwnStreams {
   async offered(): Promise<readonly OfferedStream[]> {
     const offered: OfferedStream[] = [];
     for (const stream of this.#names()) {
-      const from = await this.#paths.fromHub(stream);
+      const from = await this.#paths.listFeedingHubStreams(stream);
       const log = this.#local.findLog(stream)?.id;
       if (log !== undefined) offered.push(from.length === 0 ? { stream, log } : { stream, log, from });
     }
@@ -65,10 +65,10 @@ export class OwnStreams {
 
   /**
    * Releases the initial holds of streams for which the hub has decided whether it collects them. It then runs
-   * retention on each (`sent`), which can now delete the records that no other hold protects.
+   * retention on each (`onStoredAtHub`), which can now delete the records that no other hold protects.
    */
   markDecided(offered: readonly OfferedStream[]): void {
-    for (const { stream, log } of offered) if (this.#holds.release(log)) this.#local.sent(stream);
+    for (const { stream, log } of offered) if (this.#holds.release(log)) this.#local.onStoredAtHub(stream);
   }
 
   /** Calls `listener` when a stream is added or removed. */
@@ -126,17 +126,17 @@ export class StoredPlan {
   }
 
   load(): readonly SentStreamState[] {
-    return this.#read('plan').filter(isEntry);
+    return this.#read('plan').filter(isSentStreamState);
   }
 
   /**
-   * Stores the plan. `offered` are the streams that the hub has decided on: it does not collect those that are missing
+   * Stores the plan. `decidedStreams` are the streams that the hub has decided on: it does not collect those that are missing
    * from `states`. If that list is empty, as after a restart, the previous decisions stay. Throws like
    * `StateTable.put`.
    */
-  save(states: readonly SentStreamState[], offered: readonly OfferedStream[]): void {
+  save(states: readonly SentStreamState[], decidedStreams: readonly OfferedStream[]): void {
     const collected = new Set(states.map(({ log }) => log));
-    const decidedLogs = offered.length > 0 ? offered.map(({ log }) => log) : this.#uncollected;
+    const decidedLogs = decidedStreams.length > 0 ? decidedStreams.map(({ log }) => log) : this.#uncollected;
     this.#uncollected = decidedLogs.filter((log) => !collected.has(log));
     const [plan, uncollected] = [JSON.stringify(states), JSON.stringify(this.#uncollected)];
     if (plan + uncollected === this.#lastSavedJson) return;
@@ -160,6 +160,6 @@ export class StoredPlan {
   }
 }
 
-function isEntry(value: unknown): value is SentStreamState {
+function isSentStreamState(value: unknown): value is SentStreamState {
   return typeof value === 'object' && value !== null && 'wanted' in value && 'position' in value && 'log' in value;
 }

@@ -18,7 +18,7 @@ import {
 } from '../../state/streams/api/engine.js';
 import type { FoundLog } from './edge-contract.js';
 import { migrateLegacyPosition } from './legacy-position.js';
-import { aheadError, findPosition, generationAt, readTransfers } from './generation-transfers.js';
+import { createAheadOfSourceError, findPosition, generationAt, readTransfers } from './generation-transfers.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 
 /** A source stream from which another stream collects records. */
@@ -35,7 +35,7 @@ export interface FollowedSource {
    */
   read(generation: string, from: number): ChunkSource;
   /** Reports that the target has stored all records before this sequence, so the source need not retain them for it. */
-  stored(before: number): Promise<void>;
+  reportStored(before: number): Promise<void>;
 }
 
 export interface FollowerParts extends StoppageParts {
@@ -65,7 +65,7 @@ export class Follower {
    * from a backup. That generation is refused from then on. Otherwise copying would resume once the source has grown
    * past the position, and silently skip the new records before it.
    */
-  #aheadOfSource: { readonly life: string; readonly error: ClusterError } | undefined;
+  #aheadOfSource: { readonly generation: string; readonly error: ClusterError } | undefined;
   #reader: ChunkSource | undefined;
   /** Number of runs since the last progress, which determines the backoff. */
   #attempts = 0;
@@ -140,12 +140,12 @@ export class Follower {
     const { source, target, local, logger } = this.#parts;
     const found = await source.find();
     // A source with an earlier release reports no generations, so its whole log counts as one.
-    const { log, next, lives = singleGeneration(log) } = found;
-    const generation = generationAt(lives, next).id;
-    if (this.#aheadOfSource?.life === generation) throw this.#aheadOfSource.error;
+    const { log, next, lives: generations = singleGeneration(log) } = found;
+    const generation = generationAt(generations, next).id;
+    if (this.#aheadOfSource?.generation === generation) throw this.#aheadOfSource.error;
     await migrateLegacyPosition(this.#parts, found);
-    const from = await findPosition(lives, (id) => local.transferPosition(target, id));
-    if (from > next) await this.#refuseAhead(generation, from);
+    const from = await findPosition(generations, (id) => local.transferPosition(target, id));
+    if (from > next) await this.#throwAheadOfSource(generation, from);
     if (this.#isStopped) return;
     if (from < next || this.#hasLoggedFailure) {
       logger.info('a stream collects its source', { stream: target, source: source.text, behind: next - from });
@@ -155,29 +155,29 @@ export class Follower {
     const reader = source.read(generation, from);
     this.#reader = reader;
     this.#reportPosition(from);
-    await this.#store(readTransfers(reader, lives, from), from);
+    await this.#store(readTransfers(reader, generations, from), from);
   }
 
-  async #store(transfers: AsyncIterable<Transfer>, from: number): Promise<void> {
+  async #store(chunks: AsyncIterable<Transfer>, from: number): Promise<void> {
     const { target, local } = this.#parts;
-    for await (const transfer of transfers) {
+    for await (const chunk of chunks) {
       if (this.#isStopped) return;
-      await local.transfer(target, transfer);
+      await local.transfer(target, chunk);
       // An empty chunk that only restates the start position is no progress, and must not reset the backoff.
-      if (transfer.next === from) continue;
+      if (chunk.next === from) continue;
       this.#attempts = 0;
       this.#stoppage.end();
-      this.#reportPosition(transfer.next);
+      this.#reportPosition(chunk.next);
     }
   }
 
-  async #refuseAhead(generation: string, position: number): Promise<never> {
+  async #throwAheadOfSource(generation: string, position: number): Promise<never> {
     const { source } = this.#parts;
     // `next` was fetched before the position. Records may have been added and copied in between, for example on the
     // other side of a partition, so fetch it again before the generation is refused for good.
     const { next } = await source.find();
     if (position <= next) throw new ClusterError('conflict', `${source.text} has changed meanwhile`);
-    this.#aheadOfSource = { life: generation, error: aheadError(source.text, next, position) };
+    this.#aheadOfSource = { generation: generation, error: createAheadOfSourceError(source.text, next, position) };
     throw this.#aheadOfSource.error;
   }
 
@@ -194,7 +194,7 @@ export class Follower {
       const position = this.#unreportedPosition;
       this.#unreportedPosition = undefined;
       try {
-        await this.#parts.source.stored(position);
+        await this.#parts.source.reportStored(position);
       } catch (error) {
         this.#retryReport(position, error);
         break;

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import { chunkToBytes, type Transfer } from '../../state/streams/api/engine.js';
 import type { PartChannel } from './hub-connection.js';
-import type { Packer } from './packer.js';
+import type { ChunkCompressor } from './packer.js';
 import { SendWindow } from './send-window.js';
 
 export interface GenerationSenderParts {
@@ -10,7 +10,7 @@ export interface GenerationSenderParts {
    * Compresses the chunks, and measures the throughput to decide whether that is worth it. Undefined if they are sent
    * uncompressed.
    */
-  readonly packer: Packer | undefined;
+  readonly packer: ChunkCompressor | undefined;
   /**
    * Called when the hub has stored all records before `position`. `bytes` is the size of the chunks that this
    * acknowledges. If it throws, the sender fails.
@@ -26,7 +26,7 @@ export interface GenerationSenderParts {
  */
 export class GenerationSender {
   /** The id of the generation. */
-  readonly life: string;
+  readonly generation: string;
   readonly #parts: GenerationSenderParts;
   /** Limits the bytes in flight: `reserve` waits for room for a chunk, and `acknowledge` frees the acknowledged ones. */
   readonly #window = new SendWindow();
@@ -34,7 +34,7 @@ export class GenerationSender {
   #isClosed = false;
 
   constructor(generation: string, parts: GenerationSenderParts) {
-    this.life = generation;
+    this.generation = generation;
     this.#parts = parts;
     this.#receive().catch((error: unknown) => this.#fail(error));
   }
@@ -53,7 +53,7 @@ export class GenerationSender {
     const bytes = chunkToBytes(transfer);
     const part = packer === undefined ? { chunk: bytes } : await packer.pack(bytes);
     // Restart the throughput measurement after an idle period.
-    if (this.#window.isEmpty) packer?.begin();
+    if (this.#window.isEmpty) packer?.restartMeasurement();
     if (!(await this.#window.reserve(transfer.next, part.chunk.length))) throw this.#endError();
     channel.send({ from: transfer.from, ...part });
   }
@@ -76,7 +76,7 @@ export class GenerationSender {
       if (this.#isClosed) return;
       const bytes = this.#window.acknowledge(position);
       onStored(position, bytes);
-      packer?.stored(bytes);
+      packer?.recordStored(bytes);
     }
     throw new ClusterError('unavailable', 'the hub ended the transfer');
   }

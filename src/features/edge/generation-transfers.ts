@@ -82,7 +82,7 @@ export async function* readTransfers(
  * Creates the error for a target that has records that its source does not know. Retrying cannot determine which
  * records are new.
  */
-export function aheadError(source: string, next: number, position: number): ClusterError {
+export function createAheadOfSourceError(source: string, next: number, position: number): ClusterError {
   const detail = `${source} was collected up to ${position}, and should be at ${next} at most`;
   return new ClusterError('damaged', `${detail}: it was set back or cloned, and gives sequences twice`);
 }

@@ -24,7 +24,7 @@ export interface HubChoiceDeps {
  * Backoff between searches for another hub node. While the registry elects a leader, hub nodes can briefly report that
  * they are cut off. The first delay is longer than an election, so that the edges do not all move because of one.
  */
-const searchPauses: Backoff = { backoffMs: 2000, backoffMaxMs: 15_000 };
+const searchBackoff: Backoff = { backoffMs: 2000, backoffMaxMs: 15_000 };
 /**
  * When a link is silent, its address is dialed again. It is suspect if that takes longer than this, plus twice the
  * expected dial time.
@@ -79,7 +79,7 @@ export class HubChoice {
   /** Address that a search has found, for the next `open`. */
   #nextAddress: string | undefined;
   /** The last address that was suspected to be down, until it responds again. */
-  #silentAddress: string | undefined;
+  #suspectAddress: string | undefined;
   /** Time and duration of the last successful dial to the address of a silent link. */
   #lastDial = { atMs: -Infinity, tookMs: 0 };
 
@@ -94,11 +94,11 @@ export class HubChoice {
    */
   async open(): Promise<HubLink> {
     const rank = (address: string): number =>
-      address === this.#nextAddress ? 0 : address === this.#silentAddress ? 2 : 1;
+      address === this.#nextAddress ? 0 : address === this.#suspectAddress ? 2 : 1;
     const addresses = this.#addresses.toSorted((left, right) => rank(left) - rank(right));
     this.#nextAddress = undefined;
     const link = await this.#deps.open(addresses, 'link');
-    if (link.address === this.#silentAddress) this.#silentAddress = undefined;
+    if (link.address === this.#suspectAddress) this.#suspectAddress = undefined;
     return link;
   }
 
@@ -108,11 +108,11 @@ export class HubChoice {
     const { ended, leave } = user;
     const others = this.#othersThan(address);
     const setSuspect = (isSuspect: boolean): void => {
-      if (isSuspect) this.#silentAddress = address;
-      else if (this.#silentAddress === address) this.#silentAddress = undefined;
+      if (isSuspect) this.#suspectAddress = address;
+      else if (this.#suspectAddress === address) this.#suspectAddress = undefined;
       user.onSuspect(isSuspect);
     };
-    const searchAlternative = createSwitch(ended, (signal) => {
+    const searchAlternative = createRestartableTask(ended, (signal) => {
       void this.#search({ hub, reason: 'silent', signal, leave }, () =>
         this.#findAlternative(address, signal, setSuspect),
       );
@@ -122,7 +122,7 @@ export class HubChoice {
       if (!isSilent) setSuspect(false);
     };
     // Watch for silence only while another hub address or another node of this edge could take over.
-    onAbort(ended, watchSilence(clock, pulse, { isWanted: () => others.length > 0 || user.hasStandby(), onChange }));
+    onAbort(ended, watchSilence(clock, pulse, { isEnabled: () => others.length > 0 || user.hasStandby(), onChange }));
     if (others.length === 0) return;
     // Run a separate search for each other node, so that an unresponsive one does not delay the rest.
     const search = (reason: Reason, signal: AbortSignal): void => {
@@ -131,7 +131,7 @@ export class HubChoice {
         void this.#search({ hub, reason, signal, leave }, find);
       }
     };
-    const onCutOff = createSwitch(ended, (signal) => search('cut-off', signal));
+    const onCutOff = createRestartableTask(ended, (signal) => search('cut-off', signal));
     try {
       for await (const isCutOff of client.cutOff()) onCutOff(isCutOff);
     } catch (error) {
@@ -159,7 +159,7 @@ export class HubChoice {
     let address: string | undefined;
     // The first attempt is immediate (round -1), except for `cut-off`, which may end by itself after an election.
     for (let round = reason === 'cut-off' ? 0 : -1; address === undefined; round += 1) {
-      if (round >= 0) await waitFor(clock, retryDelayMs(searchPauses, round, random), (wake) => onAbort(signal, wake));
+      if (round >= 0) await waitFor(clock, retryDelayMs(searchBackoff, round, random), (wake) => onAbort(signal, wake));
       if (isCancelled()) return;
       address = await find();
     }
@@ -252,7 +252,7 @@ export class HubChoice {
  * Returns a function that aborts the running task and, if called with true, starts a new one. The task's signal also
  * aborts with `ended`.
  */
-function createSwitch(ended: AbortSignal, start: (signal: AbortSignal) => void): (isOn: boolean) => void {
+function createRestartableTask(ended: AbortSignal, start: (signal: AbortSignal) => void): (isOn: boolean) => void {
   let running: AbortController | undefined;
   onAbort(ended, () => running?.abort());
   return (isOn) => {

@@ -17,7 +17,7 @@ import type { LaneCodec } from '../../io/codec/api.js';
 import { GuestContext } from '../../cluster/rpc/guest-context.js';
 import { edgeContract, type EdgeMethods } from './edge-contract.js';
 import type { ResolvedEdgeOptions } from './options.js';
-import type { Pulse } from './watch-silence.js';
+import type { LinkProbe } from './watch-silence.js';
 
 /** A link from an edge to one node of its hub. It carries only what its user sends through `client`. */
 export interface HubLink {
@@ -26,7 +26,7 @@ export interface HubLink {
   readonly hub: string;
   readonly client: ServiceClient<EdgeMethods>;
   /** Lets the caller detect that the connection has gone silent. */
-  readonly pulse: Pulse;
+  readonly pulse: LinkProbe;
   close(): Promise<void>;
 }
 
@@ -71,7 +71,7 @@ export async function openHubLink(
     await rpc.stop();
     await links.stop(0);
   };
-  const pulse = { countBytes: () => link.receivedBytes, ask: () => link.engine.keepAlive() };
+  const pulse = { countBytes: () => link.receivedBytes, ping: () => link.engine.keepAlive() };
   return { address, hub: link.peer.name, client: rpc.client(edgeContract), pulse, close };
 }
 

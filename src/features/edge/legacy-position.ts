@@ -25,19 +25,19 @@ interface Parts {
  */
 export async function migrateLegacyPosition(
   { source, target, local }: Parts,
-  { log, next, lives }: FoundLog,
+  { log, next, lives: generations }: FoundLog,
 ): Promise<void> {
   const migrationMarker = `${log} by lives`;
   const isMigrated = (await local.transferPosition(target, migrationMarker)) > 1;
-  if (lives === undefined && isMigrated) {
+  if (generations === undefined && isMigrated) {
     const text = `${source.text} is served by a node with an earlier release, which would repeat its records: update it`;
     throw new ClusterError('incompatible', text);
   }
-  if (lives === undefined || isMigrated) return;
+  if (generations === undefined || isMigrated) return;
   const position = await local.transferPosition(target, log);
   if (position > 1 && position <= next) {
     // Store the old position under the generation of the last copied record. `skipTo` only advances a position.
-    await local.transfer(target, skipTo(generationAt(lives, position - 1).id, position));
+    await local.transfer(target, skipTo(generationAt(generations, position - 1).id, position));
   }
   await local.transfer(target, skipTo(migrationMarker, 2));
 }

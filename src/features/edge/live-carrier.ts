@@ -12,7 +12,7 @@ export interface LiveCarrierParts {
   /** A table in which each node of this cluster publishes its own rows, and sees those of the others. */
   readonly table: SharedTable;
   /** Key of this node's row in `table`. Nodes that use the same account at the same hub have the same key. */
-  readonly row: string;
+  readonly rowKey: string;
   /** One function for each kind of traffic. Each runs until the signal is aborted or the hub closes its channel. */
   readonly channels: readonly ((signal: AbortSignal) => Promise<void>)[];
   /** Whether the address of this connection accepts a new connection. */
@@ -25,9 +25,9 @@ export interface LiveCarrierParts {
 interface Candidate {
   readonly name: string;
   /** The node with the lowest position is the carrier. */
-  readonly place: number;
+  readonly queuePosition: number;
   /** The node's link to the hub has gone silent, but is not closed yet. */
-  readonly isInDoubt: boolean;
+  readonly isSuspect: boolean;
 }
 
 /** Delay before a closed channel is reopened, and between two takeover attempts. */
@@ -55,12 +55,12 @@ export class LiveCarrier {
    * Key of a row that exists while the link is suspect. The flag is not added to the row with the position, because
    * nodes of earlier releases parse that row as a plain number.
    */
-  readonly #suspectRow: string;
+  readonly #suspectRowKey: string;
   /**
    * Earliest time at which this node may take over: `Infinity` while its link is suspect, and `-Infinity` if it never
    * was.
    */
-  #readyAtMs = -Infinity;
+  #takeOverAllowedAtMs = -Infinity;
   #isTakingOver = false;
   readonly #unlisten: Unlisten;
   readonly #stopped = new CancelSource();
@@ -70,9 +70,9 @@ export class LiveCarrier {
 
   constructor(parts: LiveCarrierParts) {
     this.#parts = parts;
-    this.#suspectRow = `${parts.row} in doubt`;
-    this.#queuePosition = Math.max(0, ...this.#otherCandidates().map(({ place }) => place)) + 1;
-    parts.table.set(parts.row, textToBytes(`${this.#queuePosition}`));
+    this.#suspectRowKey = `${parts.rowKey} in doubt`;
+    this.#queuePosition = Math.max(0, ...this.#otherCandidates().map(({ queuePosition: place }) => place)) + 1;
+    parts.table.set(parts.rowKey, textToBytes(`${this.#queuePosition}`));
     this.#unlisten = parts.table.listen(() => this.#update());
     this.#update();
   }
@@ -84,34 +84,34 @@ export class LiveCarrier {
 
   setSuspect(isSuspect: boolean): void {
     const { table, clock } = this.#parts;
-    if (isSuspect === (this.#readyAtMs === Infinity)) return;
-    this.#readyAtMs = isSuspect ? Infinity : clock.now() + recoverMs;
-    if (isSuspect) table.set(this.#suspectRow, textToBytes('1'));
-    else table.remove(this.#suspectRow);
+    if (isSuspect === (this.#takeOverAllowedAtMs === Infinity)) return;
+    this.#takeOverAllowedAtMs = isSuspect ? Infinity : clock.now() + recoverMs;
+    if (isSuspect) table.set(this.#suspectRowKey, textToBytes('1'));
+    else table.remove(this.#suspectRowKey);
   }
 
   stop(): void {
     this.#stopped.cancel();
     this.#unlisten();
     this.#stopCarrying();
-    this.#parts.table.remove(this.#parts.row);
-    this.#parts.table.remove(this.#suspectRow);
+    this.#parts.table.remove(this.#parts.rowKey);
+    this.#parts.table.remove(this.#suspectRowKey);
   }
 
   #otherCandidates(): readonly Candidate[] {
-    const { self, table, row } = this.#parts;
+    const { self, table, rowKey: row } = this.#parts;
     return table.nodes().flatMap((node) => {
       const rows = table.rowsOf(node);
       const bytes = node.name === self ? undefined : rows.get(row);
       if (bytes === undefined) return [];
-      return [{ name: node.name, place: Number(bytesToText(bytes)), isInDoubt: rows.has(this.#suspectRow) }];
+      return [{ name: node.name, queuePosition: Number(bytesToText(bytes)), isSuspect: rows.has(this.#suspectRowKey) }];
     });
   }
 
   #candidatesAhead(): readonly Candidate[] {
     const { self } = this.#parts;
     return this.#otherCandidates().filter(
-      ({ name, place }) => place < this.#queuePosition || (place === this.#queuePosition && name < self),
+      ({ name, queuePosition: place }) => place < this.#queuePosition || (place === this.#queuePosition && name < self),
     );
   }
 
@@ -127,14 +127,14 @@ export class LiveCarrier {
 
   /** Moves to the front of the queue if the links of all nodes ahead are suspect. */
   async #takeOver(): Promise<void> {
-    const { table, row, clock, logger, reachesHub } = this.#parts;
+    const { table, rowKey: row, clock, logger, reachesHub } = this.#parts;
     this.#isTakingOver = true;
-    const isReady = (): boolean => clock.now() >= this.#readyAtMs;
+    const isReady = (): boolean => clock.now() >= this.#takeOverAllowedAtMs;
     while (this.#areAllAheadSuspect()) {
       // Check the conditions again after the dial, because they may have changed meanwhile.
       if (isReady() && (await reachesHub()) && isReady() && this.#areAllAheadSuspect()) {
         logger.warn('the node that carried events and calls does not reach the hub, so this one carries them');
-        this.#queuePosition = Math.min(...this.#candidatesAhead().map(({ place }) => place)) - 1;
+        this.#queuePosition = Math.min(...this.#candidatesAhead().map(({ queuePosition: place }) => place)) - 1;
         table.set(row, textToBytes(`${this.#queuePosition}`));
         this.#update();
       } else await waitFor(clock, reopenMs, (wake) => this.#stopped.listen(wake));
@@ -144,7 +144,7 @@ export class LiveCarrier {
 
   #areAllAheadSuspect(): boolean {
     const ahead = this.#candidatesAhead();
-    return !this.#stopped.cancelled && ahead.length > 0 && ahead.every(({ isInDoubt }) => isInDoubt);
+    return !this.#stopped.cancelled && ahead.length > 0 && ahead.every(({ isSuspect: isInDoubt }) => isInDoubt);
   }
 
   async #run(channel: (signal: AbortSignal) => Promise<void>, signal: AbortSignal): Promise<void> {

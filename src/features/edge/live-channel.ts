@@ -5,7 +5,7 @@
  */
 import type { Access } from '../../cluster/access/api.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { type Outbox, receiveMessages, sendMessages } from './carry-messages.js';
+import { type Outbox, receiveMessages, iterateOutbox } from './carry-messages.js';
 import { LiveLink, type LiveLinkParts, type LiveMessage } from './live-link.js';
 import type { EdgeMethods, LiveStart } from './edge-contract.js';
 import { ClusterError } from '../../base/errors.js';
@@ -15,7 +15,7 @@ import { PushQueue } from '../../base/collections/push-queue.js';
  * Maximum number of messages queued for a slow peer. Further events are dropped, because live events are best-effort;
  * data that must arrive goes through streams.
  */
-const waitingMax = 10_000;
+const queuedMax = 10_000;
 
 /** Dependencies that both sides of a live link get from their node. */
 type LiveParts = Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'groupsOf' | 'quotas' | 'adaptRequest'>;
@@ -32,7 +32,7 @@ export async function runLive(
     await receiveMessages(client.live(queue, { signal }), (message) => {
       if (message.kind === 'start') {
         const { patterns } = message;
-        const hasCapacity = (): boolean => queue.size < waitingMax;
+        const hasCapacity = (): boolean => queue.size < queuedMax;
         link = new LiveLink({ ...parts, patterns, send: (one) => queue.push(one), hasCapacity });
       } else link?.receive(message);
     });
@@ -48,7 +48,7 @@ export function serveLive(
   parts: LiveParts,
   access: Access,
 ): AsyncIterable<LiveMessage | LiveStart> {
-  return sendMessages(() => openLive(messages, parts, access));
+  return iterateOutbox(() => openLive(messages, parts, access));
 }
 
 function openLive(
@@ -57,12 +57,12 @@ function openLive(
   access: Access,
 ): Outbox<LiveMessage | LiveStart> {
   // The topic patterns on which the edge may publish, subscribe, respond to requests and send requests.
-  const { publish, subscribe, answer, request } = access.rightsOf(parts.edge);
+  const { publish, subscribe, answer: respond, request } = access.rightsOf(parts.edge);
   const queue = new PushQueue<LiveMessage | LiveStart>();
   // Count the connection against the edge's quota. The callback closes it when the hub runs out of heap. It also clears
   // the queue: the error is delivered after the queued messages, and an edge that has stopped reading would never get
   // that far, so their memory would never be freed.
-  const disconnect = parts.quotas?.connect((why) => {
+  const releaseQuota = parts.quotas?.connect((why) => {
     link.stop();
     queue.clear();
     queue.fail(new ClusterError('overloaded', why));
@@ -70,13 +70,13 @@ function openLive(
   // Patterns are from the point of view of one side: it forwards events on `sent` and requests on `asked`, and receives
   // them on `accepted` and `answered`. The message has the edge's view, and the `LiveLink` below gets the hub's, which
   // is the mirror image.
-  queue.push({ kind: 'start', patterns: { sent: publish, asked: request, accepted: subscribe, answered: answer } });
+  queue.push({ kind: 'start', patterns: { sent: publish, asked: request, accepted: subscribe, answered: respond } });
   const link = new LiveLink({
     ...parts,
     principal: access.principalOf(parts.edge),
-    patterns: { sent: subscribe, asked: answer, accepted: publish, answered: request },
+    patterns: { sent: subscribe, asked: respond, accepted: publish, answered: request },
     send: (message) => queue.push(message),
-    hasCapacity: () => queue.size < waitingMax,
+    hasCapacity: () => queue.size < queuedMax,
   });
   // The link ends when the edge's messages end.
   void receiveMessages(messages, (message) => link.receive(message)).then(
@@ -85,7 +85,7 @@ function openLive(
   );
   const close = (): void => {
     link.stop();
-    disconnect?.();
+    releaseQuota?.();
   };
   return { queue, close };
 }

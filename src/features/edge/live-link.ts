@@ -7,7 +7,12 @@ import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { errorToRefusal, type Refusal, refusalToError } from './refusal.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { AdaptRequest } from './api/hub-files.js';
-import { signEvent, signRequest, viaHeader, withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import {
+  addRetainerHeader,
+  addUserHeader,
+  viaHeader,
+  withoutSystemHeaders,
+} from '../../cluster/access/system-names.js';
 import type { EdgeQuotas } from './limits/edge-quotas.js';
 import { packedOption, type PackedPublishOptions } from '../../cluster/bus/publish-options.js';
 import { SharedEvent } from '../../cluster/bus/event.js';
@@ -96,7 +101,7 @@ const requestTimeoutMaxMs = 60_000;
  * them from a bus event, and `packedOption` passes them to the bus.
  */
 export class LiveLink {
-  readonly #dropped: Counter;
+  readonly #droppedCounter: Counter;
   readonly #parts: LiveLinkParts;
   readonly #prefix: string;
   readonly #subscriptions: readonly BusSubscription[];
@@ -113,10 +118,10 @@ export class LiveLink {
     const { bus, edge, patterns, metrics, principal } = parts;
     const prefix = principal?.scope.prefix ?? '';
     this.#prefix = prefix;
-    this.#dropped = edgeMetrics.dropped.in(metrics);
+    this.#droppedCounter = edgeMetrics.dropped.in(metrics);
     const subscriptions: BusSubscription[] = [];
     if (patterns.sent.length > 0) {
-      subscriptions.push(bus.subscribe(patterns.sent, (event) => this.#forward(event), { id: `edge ${edge}` }));
+      subscriptions.push(bus.subscribe(patterns.sent, (event) => this.#forwardEvent(event), { id: `edge ${edge}` }));
     }
     if (patterns.asked.length > 0) {
       const forwarded = patterns.asked.map((pattern) => `${prefix}${pattern.startsWith('/') ? '' : '/'}${pattern}`);
@@ -149,11 +154,11 @@ export class LiveLink {
     this.#pending.clear();
   }
 
-  #forward(event: BusEvent): void {
+  #forwardEvent(event: BusEvent): void {
     const { topic, value, headers } = event;
     if (this.#hasCrossed(headers) || this.#parts.principal?.allows('receive', event) === false) return;
     const { hasCapacity, send, groupsOf } = this.#parts;
-    if (!hasCapacity()) return this.#dropped.add(1);
+    if (!hasCapacity()) return this.#droppedCounter.add(1);
     const message: LiveMessage = { kind: 'event', topic, value, headers, groups: groupsOf(topic).subscribing };
     send(withPackedPart(message, value, SharedEvent.findPacked(event)));
   }
@@ -187,7 +192,7 @@ export class LiveLink {
 
   #publish(event: LiveEvent): void {
     const { topic, value, headers, groups } = event;
-    const packed = takePackedPart(event);
+    const encodedValue = takePackedPart(event);
     const { bus, logger, principal } = this.#parts;
     try {
       const normalizedTopic = normalizeTopic(topic);
@@ -195,13 +200,13 @@ export class LiveLink {
       this.#parts.quotas?.takeMessage(value);
       const viaHeaders = this.#withVia(headers);
       const options: PackedPublishOptions = {
-        headers: principal === undefined ? viaHeaders : signEvent(viaHeaders, principal),
+        headers: principal === undefined ? viaHeaders : addRetainerHeader(viaHeaders, principal),
         exceptGroups: groups,
-        [packedOption]: packed,
+        [packedOption]: encodedValue,
       };
       bus.publish(this.#prefix + normalizedTopic, value, options);
     } catch (error) {
-      this.#dropped.add(1);
+      this.#droppedCounter.add(1);
       if (!this.#hasWarned) {
         logger.warn('an event that came over an edge link could not be published', { topic, error });
       }
@@ -221,7 +226,9 @@ export class LiveLink {
       const options = {
         timeoutMs: Math.min(timeoutMs, requestTimeoutMaxMs),
         headers:
-          principal === undefined ? viaHeaders : signRequest(event.topic, viaHeaders, principal.name, principal.scope),
+          principal === undefined
+            ? viaHeaders
+            : addUserHeader(event.topic, viaHeaders, principal.name, principal.scope),
         exceptGroups: event.groups,
         [packedOption]: takePackedPart(request),
       };
@@ -229,8 +236,8 @@ export class LiveLink {
       if (adaptation !== undefined) {
         const { value: adaptedValue, adaptResponse } = await adaptation;
         // The encoded bytes belong to the original value, so they must not be sent with the adapted one.
-        const unpacked = { ...options, [packedOption]: undefined };
-        const { value, headers } = await bus.request(event.topic, adaptedValue, unpacked);
+        const optionsWithoutEncoding = { ...options, [packedOption]: undefined };
+        const { value, headers } = await bus.request(event.topic, adaptedValue, optionsWithoutEncoding);
         return send({ kind: 'answer', id, value: adaptResponse(value), headers });
       }
       const response = await bus.request(event.topic, event.value, options);

@@ -14,18 +14,18 @@ import { packInSlices, packPlainInSlices } from '../../io/codec/sliced-writer.js
  * `allowsRecordExtension` allows the record extension of MessagePack. Decoding it needs code generation, which a node
  * may forbid.
  */
-export function* packMessage(message: unknown, allowsRecordExtension: boolean): Sliced<void> {
+export function* preEncodeMessage(message: unknown, allowsRecordExtension: boolean): Sliced<void> {
   const value = findValue(message);
-  const packed =
+  const encoded =
     value === undefined ? undefined : yield* (allowsRecordExtension ? packInSlices : packPlainInSlices)(value);
   // There is no value, or it cannot be encoded in slices.
-  if (packed === undefined) return;
+  if (encoded === undefined) return;
   // Record the size, so that the edge's quota check does not encode the value again.
-  setDecodedSize(value, packed.plainBytes);
+  setDecodedSize(value, encoded.plainBytes);
   // Cache the bytes under the value, so that codecs find them even if application code publishes the value again.
-  yield* rememberBytes(value, packed.bytes, false);
+  yield* rememberBytes(value, encoded.bytes, false);
   // Also attach them to the message, from which its handler gets them with `takePackedPart`.
-  withPackedPart(message, value, packed.bytes);
+  withPackedPart(message, value, encoded.bytes);
   yield;
   // The quota check also needs the heap size of an open request. Compute it now, so that the result is cached.
   const kind = readField(message, 'kind');

@@ -14,7 +14,7 @@ const fastBytesPerMs = 16 * 1024;
  * Compresses the chunks of stream records that an edge sends to its hub. It does so only while they compress well, and
  * the network is slower than the compressor.
  */
-export class Packer {
+export class ChunkCompressor {
   readonly #compressor: Compressor;
   readonly #clock: Clock;
   #chunksToSkip = 0;
@@ -29,12 +29,12 @@ export class Packer {
   }
 
   /** Called when sending resumes on an idle channel, so that idle time does not lower the measured rate. */
-  begin(): void {
+  restartMeasurement(): void {
     this.#lastSampleMs = this.#clock.now();
   }
 
   /** Called when the hub has stored this many of the bytes that were sent. */
-  stored(bytes: number): void {
+  recordStored(bytes: number): void {
     const nowMs = this.#clock.now();
     const rate = bytes / Math.max(0.1, nowMs - this.#lastSampleMs);
     this.#lastSampleMs = nowMs;

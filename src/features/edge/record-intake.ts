@@ -41,7 +41,7 @@ export function createRecordIntake(
   // Each value is validated by decoding it. Large values get their own decoder, which has a heap limit.
   const decoders = { short: streams.parts.decoder, long: largeValueDecoder };
   const slices = new SliceQueue(clock);
-  const report = createReport(host);
+  const reportDropped = createDropReporter(host);
   return async (received, delivery) => {
     const { edge, stream, sources } = delivery;
     checkSourceTopics(received, stream, sources);
@@ -65,7 +65,7 @@ export function createRecordIntake(
     }
     const transfer = prefix === undefined ? screened.transfer : prefixTopics(screened.transfer, prefix);
     const position = await callLeader(streams, stream, (leader) => leader.transfer(stream, transfer));
-    report(screened, delivery);
+    reportDropped(screened, delivery);
     return position;
   };
 }
@@ -74,11 +74,11 @@ export function createRecordIntake(
  * Creates the function that reports dropped records: `refused` ones had no permission, and `unreadable` ones could not
  * be decoded or were too large.
  */
-function createReport(host: FeatureHost<object>): (screened: Screened, delivery: Delivery) => void {
+function createDropReporter(host: FeatureHost<object>): (screened: Screened, delivery: Delivery) => void {
   const { logger, clock, metrics } = host.environment;
   const log = new LimitedLog(logger, clock);
   const counter = edgeMetrics.refused.in(metrics);
-  return ({ refused, unreadable, fault }, { edge: { name: edge }, stream }) => {
+  return ({ refused, unreadable, unreadableReason }, { edge: { name: edge }, stream }) => {
     if (refused.count > 0) {
       counter.add(refused.count);
       log.warn('records of an edge were left out, because they belong to other devices or to the system', {
@@ -93,9 +93,9 @@ function createReport(host: FeatureHost<object>): (screened: Screened, delivery:
     counter.add(unreadable.count);
     const [count, topic] = [unreadable.count, unreadable.topic?.slice(0, 200)];
     const remedy = 'let the edge record smaller values, or raise its quota or --max-old-space-size of the hub';
-    const fields = { edge, stream, count, topic, why: fault, todo: remedy };
+    const fields = { edge, stream, count, topic, why: unreadableReason, todo: remedy };
     log.warn('records of an edge were left out, because this hub cannot decode them or they are too large', fields);
-    const message = `a record on ${topic} was left out: ${fault}`;
+    const message = `a record on ${topic} was left out: ${unreadableReason}`;
     healthOf(host).raise({
       check: 'edge',
       kind: 'lost',

@@ -20,15 +20,15 @@ export type RecordThrottle = (transfer: Transfer) => AsyncIterable<Transfer>;
  * The quota is a token bucket that holds one second's worth. The edge's live events use the same bucket, and are
  * dropped if it is empty. So records take their tokens in small steps, and always leave half of the bucket for events.
  */
-export function createRecordThrottle(usage: Usage, payer: Payer, clock: Clock): RecordThrottle | undefined {
-  const perSecond = payer.quotas.messagesPerSecondMax;
+export function createRecordThrottle(usage: Usage, edge: Payer, clock: Clock): RecordThrottle | undefined {
+  const perSecond = edge.quotas.messagesPerSecondMax;
   if (perSecond === undefined) return undefined;
   const serialize = createSerializer();
   const chargeQuota = async (count: number): Promise<void> => {
     // Wait until the bucket would still be half full after these records.
-    const waitMs = usage.findWaitMs(payer, Math.min(perSecond, count + perSecond / 2));
+    const waitMs = usage.findWaitMs(edge, Math.min(perSecond, count + perSecond / 2));
     if (waitMs > 0) await sleep(clock, waitMs);
-    usage.spendMessage(payer, count);
+    usage.spendMessage(edge, count);
   };
   return async function* (transfer) {
     for (const [step, count] of cutTransfer(transfer, Math.ceil(perSecond / 4))) {

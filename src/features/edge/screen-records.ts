@@ -23,7 +23,7 @@ import {
  * Largest value that is decoded in one step. Larger ones are decoded in time slices and under a heap limit. Smaller
  * ones cannot reach that limit.
  */
-const shortValueBytesMax = 65_536;
+const smallValueBytesMax = 65_536;
 /**
  * Maximum size of a batch, as a log itself would write it. Larger ones are split, because a reader handles a whole
  * batch in one turn.
@@ -64,7 +64,7 @@ export interface Screened {
    */
   readonly unreadable: DroppedRecords;
   /** Reason why the first record of `unreadable` cannot be read. */
-  readonly fault: string | undefined;
+  readonly unreadableReason: string | undefined;
 }
 
 /**
@@ -79,7 +79,7 @@ export function* screenRecords(
   sources: readonly StreamSource[],
   decoders: ScreenDecoders,
 ): Sliced<Screened> {
-  const screen = new RecordFilter(edge, sources, decoders);
+  const filter = new RecordFilter(edge, sources, decoders);
   const isSliceFull = countSteps(sliceBytes);
   const batches: LogBatch[] = [];
   for (const original of transfer.batches) {
@@ -91,14 +91,14 @@ export function* screenRecords(
       throw new ClusterError('invalid-value', 'a batch of an edge is malformed');
     }
     for (const batch of cutBatch(original, batchBytesMax)) {
-      const errors = yield* screen.findErrors(batch);
-      if (errors === undefined && screen.isClean(batch)) batches.push(batch);
-      else screen.clean(batch, errors, batches);
+      const errors = yield* filter.findErrors(batch);
+      if (errors === undefined && filter.isClean(batch)) batches.push(batch);
+      else filter.clean(batch, errors, batches);
       if (isSliceFull(batch.body.length) && batch.next < transfer.next) yield;
     }
   }
-  const { refused, unreadable, firstDecodeError } = screen;
-  return { transfer: { ...transfer, batches }, refused, unreadable, fault: firstDecodeError };
+  const { refused, unreadable, firstDecodeError } = filter;
+  return { transfer: { ...transfer, batches }, refused, unreadable, unreadableReason: firstDecodeError };
 }
 
 class RecordFilter {
@@ -146,7 +146,7 @@ class RecordFilter {
       // events, readers report a gap and never decode the value. So the value needs no check.
       if (head === undefined || head.missed !== undefined) continue;
       try {
-        if (valueEnd - valueStart > shortValueBytesMax) yield* this.#decodeLong(cursor.value);
+        if (valueEnd - valueStart > smallValueBytesMax) yield* this.#decodeLarge(cursor.value);
         else this.#decoders.short.decode(bytes, valueStart, valueEnd);
       } catch (error) {
         (errors ??= new Map()).set(cursor.sequence, withoutCode(errorText(error)));
@@ -157,7 +157,7 @@ class RecordFilter {
     return errors;
   }
 
-  *#decodeLong(bytes: Uint8Array): Sliced<unknown> {
+  *#decodeLarge(bytes: Uint8Array): Sliced<unknown> {
     const { short, long } = this.#decoders;
     // A value that begins with `sharedByte` has an encoding that is valid only between nodes. The decoder for large
     // values would accept it, but the readers of the stream cannot. So use their decoder, which throws at the first
@@ -176,14 +176,14 @@ class RecordFilter {
   }
 
   /**
-   * Rewrites a batch without its dropped records and system headers, and appends the result to `runs`. The records of a
+   * Rewrites a batch without its dropped records and system headers, and appends the result to `output`. The records of a
    * batch must have consecutive sequences, so the batch is split wherever a record is missing.
    */
-  clean(batch: RecordBatch, errors: ReadonlyMap<number, string> | undefined, runs: LogBatch[]): void {
+  clean(batch: RecordBatch, errors: ReadonlyMap<number, string> | undefined, output: LogBatch[]): void {
     const writer = new RecordWriter(batch.body.length);
     let next = batch.first;
     const endRun = (): void => {
-      if (writer.count > 0) runs.push({ ...batch, first: next - writer.count, next, ...writer.take() });
+      if (writer.count > 0) output.push({ ...batch, first: next - writer.count, next, ...writer.take() });
     };
     const cursor = this.#cursor;
     cursor.open(batch);
@@ -197,7 +197,7 @@ class RecordFilter {
         countDropped(this.unreadable, topic);
         this.firstDecodeError ??= errors.get(sequence);
         endRun();
-        runs.push({ kind: 'gap', first: sequence, next: sequence + 1, reason: 'damaged' });
+        output.push({ kind: 'gap', first: sequence, next: sequence + 1, reason: 'damaged' });
         continue;
       }
       if (sequence !== next) endRun();
@@ -216,7 +216,8 @@ class RecordFilter {
       // The hub later prepends the account's prefix to the topic. Require the leading slash, because otherwise the
       // prefix `/site1` and the topic `0/x` would give `/site10/x`, which belongs to another account.
       isAllowed =
-        topic.startsWith('/') && this.#edge.allows('record', { topic, isAskedFor: this.#isExplicitlyRequested(topic) });
+        topic.startsWith('/') &&
+        this.#edge.allows('record', { topic, isNamedExplicitly: this.#isExplicitlyRequested(topic) });
       if (this.#isAllowedByTopic.size >= cachedPermissionsMax) this.#isAllowedByTopic.clear();
       this.#isAllowedByTopic.set(topic, isAllowed);
     }
@@ -229,7 +230,7 @@ class RecordFilter {
    */
   #allowsAlarm(topic: string): boolean {
     const bytes = this.#cursor.value;
-    if (bytes.length > shortValueBytesMax) return false;
+    if (bytes.length > smallValueBytesMax) return false;
     let value: unknown;
     try {
       value = this.#decoders.short.decode(bytes, 0, bytes.length);
@@ -237,7 +238,7 @@ class RecordFilter {
       // An undecodable value names no device, so the record is refused.
       return false;
     }
-    return this.#edge.allows('record', { topic, isAskedFor: false, value });
+    return this.#edge.allows('record', { topic, isNamedExplicitly: false, value });
   }
 
   #isExplicitlyRequested(topic: string): boolean {

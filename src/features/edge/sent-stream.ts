@@ -67,7 +67,7 @@ export class SentStream {
     } else if (this.#hold === undefined) this.#hold = this.#log.hold(Math.max(sequence, this.#log.first));
     else this.#hold.move(sequence);
     // Trigger retention, which may now delete the records that are no longer protected.
-    this.#local.sent(this.#name);
+    this.#local.onStoredAtHub(this.#name);
   }
 
   /** Reads from a sequence on, until the stream is closed. */

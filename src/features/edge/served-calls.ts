@@ -91,7 +91,7 @@ export class ServedCalls {
 
   async #run(request: CallRequest, running: RunningCall): Promise<void> {
     const { id, service, method, input, headers, timeoutMs, credit } = request;
-    const packed = takePackedPart(request);
+    const encodedInput = takePackedPart(request);
     const { rpc, send, isForEdge, edge, quotas } = this.#parts;
     const options = {
       headers: isForEdge ? withEdge(withoutSystemHeaders(headers, 'edge'), edge) : headers,
@@ -100,7 +100,7 @@ export class ServedCalls {
       cancel: running.cancel,
     };
     if (credit === 0) {
-      const response = rpc.invoke(service, method, withPackedPart(input, input, packed), options);
+      const response = rpc.invoke(service, method, withPackedPart(input, input, encodedInput), options);
       // A large input comes with its encoded bytes, which were attached to it above so that a call to another node need
       // not encode it again. Such a call has been sent by now. If the handler is on this node, it has not run yet, and
       // may modify the input, which would make the bytes stale. So detach them here.

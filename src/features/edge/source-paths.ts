@@ -49,17 +49,17 @@ export class SourcePaths {
     if (definition?.sources === undefined) return;
     const start = { stream, edge: undefined };
     const isStart = (place: StreamLocation): boolean => locationToString(place) === stream;
-    const [loop] = await findFeeding(start, await this.#createSourceFinder({ stream, definition }), isStart);
-    if (loop === undefined) return;
-    const path = loop.path.toReversed().join(' -> ');
+    const [cycle] = await findFeeding(start, await this.#createSourceFinder({ stream, definition }), isStart);
+    if (cycle === undefined) return;
+    const path = cycle.path.toReversed().join(' -> ');
     throw new ClusterError('invalid-options', `stream ${stream} would collect its own records: ${path}`);
   }
 
   /** On a hub: lists the streams of an edge whose records reach a stream of this cluster. */
-  async feedingOf(stream: string, edge: string): Promise<readonly FeedingStream[]> {
+  async listFeedingEdgeStreams(stream: string, edge: string): Promise<readonly FeedingStream[]> {
     const found = await findFeeding(
       { stream, edge: undefined },
-      await this.#createSourceFinder({ asking: edge }),
+      await this.#createSourceFinder({ callingEdge: edge }),
       (place) => {
         return place.edge === edge;
       },
@@ -69,7 +69,7 @@ export class SourcePaths {
   }
 
   /** On an edge: lists the streams of the hub whose records reach a stream of this cluster. */
-  async fromHub(stream: string): Promise<readonly FeedingStream[]> {
+  async listFeedingHubStreams(stream: string): Promise<readonly FeedingStream[]> {
     if (this.#streams().definitionOf(stream)?.sources === undefined) return [];
     const found = await findFeeding({ stream, edge: undefined }, await this.#createSourceFinder({}), isHub);
     // The result is for the hub, where `edge: undefined` means its own cluster.
@@ -81,12 +81,12 @@ export class SourcePaths {
    *
    * With `stream` and `definition`, it uses that definition instead of the stored one, so that a change can be checked
    * before it is stored. A source with `edge: '*'` stands for all edges that have offered such a stream. The edge in
-   * `asking` is always counted among them, because it may not have sent its offer yet.
+   * `callingEdge` is always counted among them, because it may not have sent its offer yet.
    */
   async #createSourceFinder(query: {
     readonly stream?: string;
     readonly definition?: StreamDefinition;
-    readonly asking?: string;
+    readonly callingEdge?: string;
   }): Promise<FindSources> {
     const offers = await this.#allOffers();
     return ({ stream, edge }) => {
@@ -100,14 +100,14 @@ export class SourcePaths {
         return offer?.offered.find((offeredStream) => offeredStream.stream === stream)?.from ?? [];
       }
       const definition = stream === query.stream ? query.definition : this.#streams().definitionOf(stream);
-      return (definition?.sources ?? []).flatMap(({ stream: source, edge: from }): readonly FeedingStream[] => {
-        if (from !== '*') return [{ stream: source, edge: from }];
+      return (definition?.sources ?? []).flatMap(({ stream: source, edge: sourceEdge }): readonly FeedingStream[] => {
+        if (sourceEdge !== '*') return [{ stream: source, edge: sourceEdge }];
         const edges = new Set(
           offers.flatMap((edgeOffer) =>
             edgeOffer.offered.some((offeredStream) => offeredStream.stream === source) ? [edgeOffer.edge] : [],
           ),
         );
-        if (query.asking !== undefined) edges.add(query.asking);
+        if (query.callingEdge !== undefined) edges.add(query.callingEdge);
         return Array.from(edges, (name) => ({ stream: source, edge: name }));
       });
     };

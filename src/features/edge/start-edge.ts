@@ -19,7 +19,7 @@ import { ByteThrottle } from './byte-throttle.js';
 import { sendStatesToHub } from '../devices/api/edge-states.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
-import { type InitialHolds, OwnStreams, type StoredPlan } from './edge-streams.js';
+import { type InitialHolds, EdgeStreams, type StoredPlan } from './edge-streams.js';
 import { deflate } from '../../io/nodejs/deflate.js';
 import type { HubPort } from './hub-port.js';
 import type { SourcePaths } from './source-paths.js';
@@ -63,8 +63,8 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
   });
   const agent = new EdgeAgent({
     dial: () => dialHub(host, options.name, { choice, port: deps.port, throttle }),
-    streams: new OwnStreams(streams, local, holds, paths),
-    memory: plan,
+    streams: new EdgeStreams(streams, local, holds, paths),
+    storedPlan: plan,
     clock,
     random: random.fork('edge'),
     logger,
@@ -110,7 +110,7 @@ async function dialHub(
   const carrier = new LiveCarrier({
     self: host.name,
     table,
-    row: `$edge ${name}`,
+    rowKey: `$edge ${name}`,
     channels,
     reachesHub,
     clock,

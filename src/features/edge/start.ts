@@ -5,7 +5,7 @@ import type { LaneCodec } from '../../io/codec/api.js';
 import type { StreamInfo } from '../../state/streams/api.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { StreamsExtension } from '../../state/streams/api/extension.js';
-import { Collections } from './collections.js';
+import { SourceFollowers } from './collections.js';
 import type { EdgeAgent } from './edge-agent.js';
 import { edgeContract, edgeOffersContract } from './edge-contract.js';
 import { edgeHandlers } from './edge-service.js';
@@ -31,42 +31,50 @@ type EdgeHost = FeatureHost<EdgeHostOptions>;
  * - As a hub, it serves the edges that connect to it.
  * - With the `edge` option, it sends its own streams to a hub.
  * - It fills its streams whose definition names other streams as sources. Such a stream collects their records.
- *
- * The feature loader requires the name `extend`.
  */
-export function extend(host: EdgeHost): (streams: () => NodeStreams) => StreamsExtension {
-  return (streams) => createExtension(host, streams);
+export function createExtension(host: EdgeHost): (streams: () => NodeStreams) => StreamsExtension {
+  return (streams) => createStreamsExtension(host, streams);
 }
 
-function createExtension(host: EdgeHost, getStreams: () => NodeStreams): StreamsExtension {
+function createStreamsExtension(host: EdgeHost, getStreams: () => NodeStreams): StreamsExtension {
   const { options, environment, storage } = host;
   const { clock, logger } = environment;
   // The stored list of the streams that the hub collects. It exists only on an edge with a data directory.
-  const plan = options.edge && storage && new StoredPlan(storage.state.table('edge'));
+  const storedPlan = options.edge && storage && new StoredPlan(storage.state.table('edge'));
   // Keeps retention from deleting records until the hub has decided whether it collects their stream.
-  const holds = plan && new InitialHolds(plan);
+  const retentionHolds = storedPlan && new InitialHolds(storedPlan);
   // Gives access to the current connection to the hub.
   const port = new HubPort();
   // Detects cycles among streams that copy from each other.
-  const paths = new SourcePaths(host, port, getStreams);
+  const cycleCheck = new SourcePaths(host, port, getStreams);
   // Runs the local streams that copy (collect) records from other streams.
-  let collections: Collections | undefined;
+  let followers: SourceFollowers | undefined;
   let agent: EdgeAgent | undefined;
   return {
     edge: options.edge?.name,
-    hold: holds && ((log) => holds.add(log)),
-    checkSources: (stream, definition) => paths.check(stream, definition),
+    hold: retentionHolds && ((log) => retentionHolds.add(log)),
+    checkSources: (stream, definition) => cycleCheck.check(stream, definition),
     start: (codec) => {
       const streams = getStreams();
       const { local } = streams;
-      watchAccounts(host, () => serveEdges(host, streams, paths, codec));
+      watchAccounts(host, () => serveEdges(host, streams, cycleCheck, codec));
       const health = healthOf(host);
-      collections = local && new Collections({ streams, local, paths, hub: port, clock, logger, concerns: health });
-      agent = options.edge && startEdge(host, options.edge, { streams, plan, holds, codec, paths, port });
-      local?.showTransfers((stream) => describeTransfers(stream, agent, collections));
+      followers =
+        local && new SourceFollowers({ streams, local, paths: cycleCheck, hub: port, clock, logger, concerns: health });
+      agent =
+        options.edge &&
+        startEdge(host, options.edge, {
+          streams,
+          plan: storedPlan,
+          holds: retentionHolds,
+          codec,
+          paths: cycleCheck,
+          port,
+        });
+      local?.setTransferInfoProvider((stream) => describeTransfers(stream, agent, followers));
     },
     stop: () => {
-      collections?.stop();
+      followers?.stop();
       agent?.stop();
     },
   };
@@ -78,7 +86,7 @@ function createExtension(host: EdgeHost, getStreams: () => NodeStreams): Streams
 async function describeTransfers(
   stream: string,
   agent: EdgeAgent | undefined,
-  collections: Collections | undefined,
+  collections: SourceFollowers | undefined,
 ): Promise<Pick<StreamInfo, 'upstream' | 'stoppedSources'>> {
   const upstream = (await agent?.infoOf(stream)) ?? [];
   const stoppedSources = collections?.stoppedSourcesOf(stream) ?? [];

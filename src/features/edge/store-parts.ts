@@ -78,7 +78,7 @@ export async function* storeParts(
     for (let parts = await waiting.take(); parts.length > 0; parts = await waiting.take()) {
       for (const transfer of joinParts(parts)) {
         // The throttle splits a transfer into smaller ones, and yields each when the rate limit allows it.
-        for await (const step of throttle?.(transfer) ?? [transfer]) yield await store(step);
+        for await (const slice of throttle?.(transfer) ?? [transfer]) yield await store(slice);
       }
     }
   } finally {
@@ -100,11 +100,13 @@ async function receive(
   for (let next = await messages.next(); next.done !== true; next = await messages.next()) {
     const message = next.value;
     if (message.kind !== 'part') throw new ClusterError('protocol', 'a transfer is opened once');
-    const { from, chunk, packed } = message;
+    const { from, chunk, packed: compression } = message;
     // `enter` waits until the edge is within its memory budget, and runs one decompression at a time.
     await capacity.enter(async () => {
       if (waiting.isEnded) return;
-      waiting.add(readPart(packed === undefined ? chunk : await unpack(chunk, packed, compressor), log, from));
+      waiting.add(
+        readPart(compression === undefined ? chunk : await decompress(chunk, compression, compressor), log, from),
+      );
     });
     await waiting.waitForRoom();
   }
@@ -128,7 +130,7 @@ function readPart(bytes: Uint8Array, log: string, from: number): WaitingPart {
   };
 }
 
-function unpack(chunk: Uint8Array, method: string, compressor: Compressor | undefined): Promise<Uint8Array> {
+function decompress(chunk: Uint8Array, method: string, compressor: Compressor | undefined): Promise<Uint8Array> {
   if (compressor?.name === method) return compressor.unpack(chunk, chunkBytesMax);
   return Promise.reject(
     new ClusterError('protocol', `an edge sent records packed with ${method}, which was not agreed`),
@@ -184,7 +186,7 @@ class WaitingParts {
     this.#arrivals.clear();
     const parts = this.#parts;
     if (parts.length === 0 && this.#failure !== undefined) throw this.#failure;
-    this.#markAllWriting();
+    this.#moveBufferToWriting();
     this.#wake();
     return parts.map(({ transfer }) => transfer);
   }
@@ -192,7 +194,7 @@ class WaitingParts {
   /** Drops all parts. */
   close(): void {
     this.end();
-    this.#markAllWriting();
+    this.#moveBufferToWriting();
     this.#release();
   }
 
@@ -204,7 +206,7 @@ class WaitingParts {
   }
 
   /** Empties the buffer. The memory of its parts stays reserved in the `EdgeCapacity` until `#release`. */
-  #markAllWriting(): void {
+  #moveBufferToWriting(): void {
     for (const { memoryBytes } of this.#parts) this.#writingBytes += memoryBytes;
     this.#parts = [];
     this.#bytes = 0;

@@ -9,8 +9,8 @@ import type { Chunk } from '../../state/streams/api/engine.js';
 import type { EdgeMetrics } from './edge-metrics.js';
 import type { HubConnection, CollectedStream } from './hub-connection.js';
 import { GenerationSender } from './generation-sender.js';
-import { aheadError, endOfGeneration, findPosition, readTransfers } from './generation-transfers.js';
-import { Packer } from './packer.js';
+import { createAheadOfSourceError, endOfGeneration, findPosition, readTransfers } from './generation-transfers.js';
+import { ChunkCompressor } from './packer.js';
 import type { SentStream } from './sent-stream.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 
@@ -49,7 +49,7 @@ export class Upstream {
   #unknownSinceMs: number | undefined;
   #hub: HubConnection | undefined;
   /** Raises a health warning for errors that only an operator can fix. */
-  readonly #stoppage: Stoppage;
+  readonly #stallWarning: Stoppage;
   /**
    * Set permanently if the hub reports a position beyond what this process has sent. Continuing from that position
    * would skip local records that the hub has never received, so nothing more is sent.
@@ -71,7 +71,10 @@ export class Upstream {
     // sequences below the saved position, and its records would be skipped. So start no later than at its first record.
     this.#position = Math.min(parts.position, stream.generations().at(-1)?.first ?? 1);
     this.#sentBefore = stream.next;
-    this.#stoppage = new Stoppage(`transfer of stream ${requested.stream} to ${requested.target} of the hub`, parts);
+    this.#stallWarning = new Stoppage(
+      `transfer of stream ${requested.stream} to ${requested.target} of the hub`,
+      parts,
+    );
     this.#unknownSinceMs = parts.clock.wallMs();
     stream.keepFrom(this.#position);
   }
@@ -96,7 +99,7 @@ export class Upstream {
       position: this.#position,
       unknownSinceMs: this.#unknownSinceMs,
     });
-    const stopped = this.#stoppage.reason;
+    const stopped = this.#stallWarning.reason;
     return stopped === undefined ? lag : { ...lag, stopped };
   }
 
@@ -115,7 +118,7 @@ export class Upstream {
   /** Lets retention delete the unsent records, because the hub no longer requests this stream. */
   release(): void {
     this.#stream.keepFrom(undefined);
-    this.#stoppage.end();
+    this.#stallWarning.end();
   }
 
   /** Stops sending. The unsent records stay protected from retention. */
@@ -144,14 +147,14 @@ export class Upstream {
       this.#unknownSinceMs = undefined;
       const behind = this.#stream.next - position;
       if (behind > 0) logger.info('an edge sends what its hub missed', { stream, target, records: behind });
-      else this.#stoppage.end();
+      else this.#stallWarning.end();
       await this.#transfer(hub, connectionId);
     } catch (error) {
       if (connectionId !== this.#connectionId) return;
       this.#unknownSinceMs ??= clock.wallMs();
       const text = 'records of an edge do not reach the hub; they are kept and sent again';
       // `report` raises the health warning and returns true if the error needs an operator. Only log the others.
-      if (!this.#stoppage.report(error)) logger.warn(text, { stream, target, error });
+      if (!this.#stallWarning.report(error)) logger.warn(text, { stream, target, error });
       const priorRetries = this.#position > start ? 0 : retries;
       const retryAt = after(
         clock.now(),
@@ -167,7 +170,7 @@ export class Upstream {
     const { topics, accepts = [] } = this.#requested;
     const generations = this.#stream.generations();
     const reader = this.#stream.read(this.#position, topics);
-    const packer = accepts.includes(compressor.name) ? new Packer(compressor, clock) : undefined;
+    const packer = accepts.includes(compressor.name) ? new ChunkCompressor(compressor, clock) : undefined;
     let sender: GenerationSender | undefined;
     const close = (): void => {
       reader.close();
@@ -177,7 +180,7 @@ export class Upstream {
       const end = endOfGeneration(generations, generation);
       const onStored = (position: number, bytes: number): void => {
         this.#confirm(Math.min(position, end));
-        this.#stoppage.end();
+        this.#stallWarning.end();
         metrics.sentBytes.add(bytes);
       };
       return new GenerationSender(generation, {
@@ -194,9 +197,9 @@ export class Upstream {
         // `transfer.log` is the id of the generation to which the records belong. Each generation has its own channel,
         // and messages on different channels can overtake each other. So wait until the hub has stored the previous
         // generation before the next one is sent.
-        if (sender?.life !== transfer.log) await sender?.finish();
+        if (sender?.generation !== transfer.log) await sender?.finish();
         if (connectionId !== this.#connectionId) return;
-        if (sender?.life !== transfer.log) sender = open(transfer.log);
+        if (sender?.generation !== transfer.log) sender = open(transfer.log);
         const lost = countLost(transfer);
         if (lost > 0) this.#reportLost(lost);
         this.#sentBefore = Math.max(this.#sentBefore, transfer.next);
@@ -246,7 +249,7 @@ export class Upstream {
       throw new ClusterError('protocol', `the hub says that it has stream ${stream} up to ${position}`);
     }
     if (position > this.#sentBefore) {
-      this.#hubAheadError = aheadError(`stream ${stream}`, this.#sentBefore, position);
+      this.#hubAheadError = createAheadOfSourceError(`stream ${stream}`, this.#sentBefore, position);
       throw this.#hubAheadError;
     }
     this.#position = position;

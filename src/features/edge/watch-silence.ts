@@ -2,16 +2,16 @@ import type { CancelTimer, Clock } from '../../base/clock.js';
 import { onGrid } from '../../base/time/grid.js';
 
 /** Liveness signals of a link. */
-export interface Pulse {
+export interface LinkProbe {
   /** Total number of bytes received on the link. */
   countBytes(): number;
   /** Sends a keep-alive, to which the other side must respond. */
-  ask(): void;
+  ping(): void;
 }
 
 export interface SilenceListener {
   /** While this returns false, the link is not pinged and does not count as silent. */
-  readonly isWanted: () => boolean;
+  readonly isEnabled: () => boolean;
   readonly onChange: (isSilent: boolean) => void;
 }
 
@@ -39,21 +39,25 @@ const slowWindowTicks = 120;
  * A link whose responses are repeatedly late counts as slow, and gets 4.5 seconds instead. With the normal limit it
  * would often be mistaken for dead, and the edge would open a new connection each time.
  */
-export function watchSilence(clock: Clock, pulse: Pulse, { isWanted, onChange }: SilenceListener): CancelTimer {
-  let bytes = pulse.countBytes();
+export function watchSilence(
+  clock: Clock,
+  link: LinkProbe,
+  { isEnabled: isWanted, onChange }: SilenceListener,
+): CancelTimer {
+  let bytes = link.countBytes();
   let quietTicks = 0;
   let ticksSinceLate = Infinity;
   let isSlow = false;
   let isSilent = false;
   return onGrid(clock, tickMs, () => {
-    const before = bytes;
-    bytes = pulse.countBytes();
+    const previousBytes = bytes;
+    bytes = link.countBytes();
     // A response is late if it comes after a normal link would count as silent, but before a slow one would.
-    const isLate = bytes !== before && quietTicks >= silentTicks && quietTicks < slowSilentTicks;
+    const isLate = bytes !== previousBytes && quietTicks >= silentTicks && quietTicks < slowSilentTicks;
     isSlow = (isSlow || isLate) && ticksSinceLate < slowWindowTicks;
     ticksSinceLate = isLate ? 0 : ticksSinceLate + 1;
-    quietTicks = bytes === before && isWanted() ? quietTicks + 1 : 0;
-    if (quietTicks === pingTicks) pulse.ask();
+    quietTicks = bytes === previousBytes && isWanted() ? quietTicks + 1 : 0;
+    if (quietTicks === pingTicks) link.ping();
     const wasSilent = isSilent;
     isSilent = quietTicks >= (isSlow ? slowSilentTicks : silentTicks);
     if (isSilent !== wasSilent) onChange(isSilent);

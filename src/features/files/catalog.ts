@@ -26,7 +26,7 @@ export interface StoredFile extends FileInfo, Occupant {
  * - `size`: the bytes that it has reserved against the quotas.
  * - `keepMs`: how long an upload may be idle before it is deleted. The value 0 marks garbage.
  */
-export interface Pending extends Occupant, SeenUpload {
+export interface PendingContent extends Occupant, SeenUpload {
   readonly sha256?: string | undefined;
   /** Whether `size` is the declared size of the whole file, rather than a reservation that can grow. */
   readonly hasSize?: boolean;
@@ -37,11 +37,11 @@ export interface Pending extends Occupant, SeenUpload {
 /** A snapshot of the whole catalog. */
 export interface Listing {
   /** Random prefix of all content ids, or `undefined` before the first upload. A new registry gets a different one. */
-  readonly mark: string | undefined;
-  /** Revision of the key `spacePath`, or 0 if it does not exist. */
-  readonly spaceRevision: number;
+  readonly contentIdPrefix: string | undefined;
+  /** Revision of the key `reservationGuardPath`, or 0 if it does not exist. */
+  readonly guardRevision: number;
   readonly files: readonly StoredFile[];
-  readonly pending: readonly Pending[];
+  readonly pending: readonly PendingContent[];
 }
 
 /** Registry path below which all keys of the catalog are stored. */
@@ -52,7 +52,7 @@ const [filesPath, pendingPath] = [`${catalogRoot}/stored`, `${catalogRoot}/pendi
  * one therefore fails and checks the quota again, so they cannot both take the last free space. The key's value is the
  * prefix of all content ids.
  */
-const spacePath = `${catalogRoot}/room`;
+const reservationGuardPath = `${catalogRoot}/room`;
 const triesMax = 20;
 
 /**
@@ -74,10 +74,10 @@ export class Catalog {
   async list(): Promise<Listing> {
     const { entries } = await this.#registry.list(catalogRoot);
     const below = (start: string): RegistryEntry[] => entries.filter(({ path }) => path.startsWith(`${start}/`));
-    const space = entries.find(({ path }) => path === spacePath);
+    const space = entries.find(({ path }) => path === reservationGuardPath);
     return {
-      mark: space?.value,
-      spaceRevision: space?.revision ?? 0,
+      contentIdPrefix: space?.value,
+      guardRevision: space?.revision ?? 0,
       files: below(filesPath).map(readFile),
       pending: below(pendingPath).map(readPending),
     };
@@ -88,7 +88,7 @@ export class Catalog {
     return entry && readFile(entry);
   }
 
-  async findPending(content: string): Promise<Pending | undefined> {
+  async findPending(content: string): Promise<PendingContent | undefined> {
     const entry = await this.#registry.get(`${pendingPath}/${content}`);
     return entry && readPending(entry);
   }
@@ -97,7 +97,10 @@ export class Catalog {
    * Registers a new upload, or returns an existing one that matches `isSame`. Rejects with `too-large` if it exceeds a
    * quota.
    */
-  open(request: Omit<Pending, 'content' | 'revision'>, isSame: (other: Pending) => boolean): Promise<Pending> {
+  open(
+    request: Omit<PendingContent, 'content' | 'revision'>,
+    isSame: (other: PendingContent) => boolean,
+  ): Promise<PendingContent> {
     return this.#changeReservation(request.name, async (listing, idPrefix) => {
       const content = idPrefix + this.#randomHex(6);
       return listing.pending.find(isSame) ?? this.#reserve(listing, idPrefix, { ...request, content, revision: 0 });
@@ -105,7 +108,7 @@ export class Catalog {
   }
 
   /** Grows the reservation of an upload to `size` bytes, plus 25% if the quota allows. */
-  grow({ name, content }: Pending, size: number): Promise<Pending> {
+  grow({ name, content }: PendingContent, size: number): Promise<PendingContent> {
     return this.#changeReservation(name, async (listing, idPrefix) => {
       const upload = listing.pending.find((one) => one.content === content && one.keepMs > 0);
       if (upload === undefined) throw noUploadError(name);
@@ -123,7 +126,7 @@ export class Catalog {
    * Records that the uploader is alive, by giving the entry a new revision. If the commit fails because the entry has
    * changed meanwhile, it already has a new revision, so that is ignored.
    */
-  async touch(upload: Pending, touchedMs: number): Promise<void> {
+  async touch(upload: PendingContent, touchedMs: number): Promise<void> {
     await this.#commit({ conditions: [revisionCondition(upload)], writes: [putPending({ ...upload, touchedMs })] });
   }
 
@@ -132,10 +135,10 @@ export class Catalog {
    * with `undefined` if the upload or the file has changed meanwhile.
    */
   async complete(
-    upload: Pending,
+    upload: PendingContent,
     file: Omit<StoredFile, 'revision'>,
     old: StoredFile | undefined,
-  ): Promise<readonly Pending[] | undefined> {
+  ): Promise<readonly PendingContent[] | undefined> {
     const path = nameToPath(filesPath, file.name);
     // If the same bytes were uploaded again, the file keeps its old content, and the upload's content becomes garbage.
     const keepsOldContent = file.content !== upload.content;
@@ -153,7 +156,7 @@ export class Catalog {
   }
 
   /** Marks the content of a file or an upload for deletion. Resolves with `undefined` if its entry has changed meanwhile. */
-  async discard(entry: StoredFile | Pending): Promise<Pending | undefined> {
+  async discard(entry: StoredFile | PendingContent): Promise<PendingContent | undefined> {
     // Only a pending entry has `keepMs`, and it is overwritten in place. A file has its own key, which is deleted.
     const writes = [putPending(toGarbage(entry, 0))];
     const path = nameToPath(filesPath, entry.name);
@@ -166,34 +169,34 @@ export class Catalog {
   }
 
   /** Removes the entry of a discarded content after its stream has been deleted. */
-  forget(garbage: Pending): Promise<void> {
+  removeEntry(garbage: PendingContent): Promise<void> {
     return this.#registry.delete(revisionCondition(garbage).path);
   }
 
   /** Applies `change` to a fresh listing, and repeats that while concurrent changes win. */
   #changeReservation(
     name: string,
-    change: (listing: Listing, idPrefix: string) => Promise<Pending | undefined>,
-  ): Promise<Pending> {
+    change: (listing: Listing, idPrefix: string) => Promise<PendingContent | undefined>,
+  ): Promise<PendingContent> {
     return this.#serialize(findTenant(name), () =>
       untilCommitted(name, async () => {
         const listing = await this.list();
-        return change(listing, listing.mark ?? this.#randomHex(3));
+        return change(listing, listing.contentIdPrefix ?? this.#randomHex(3));
       }),
     );
   }
 
-  async #reserve(listing: Listing, idPrefix: string, upload: Pending): Promise<Pending | undefined> {
+  async #reserve(listing: Listing, idPrefix: string, upload: PendingContent): Promise<PendingContent | undefined> {
     const error = this.#findQuotaError(listing, upload);
     if (error !== undefined) throw error;
     const revision = await this.#commit({
-      conditions: [{ path: spacePath, revision: listing.spaceRevision }, revisionCondition(upload)],
-      writes: [{ type: 'put', path: spacePath, value: idPrefix }, putPending(upload)],
+      conditions: [{ path: reservationGuardPath, revision: listing.guardRevision }, revisionCondition(upload)],
+      writes: [{ type: 'put', path: reservationGuardPath, value: idPrefix }, putPending(upload)],
     });
     return revision === undefined ? undefined : { ...upload, revision };
   }
 
-  #findQuotaError({ files, pending }: Listing, upload: Pending): ClusterError | undefined {
+  #findQuotaError({ files, pending }: Listing, upload: PendingContent): ClusterError | undefined {
     return findQuotaError([...files, ...pending], upload, this.#quotasOf(upload.name));
   }
 
@@ -225,16 +228,19 @@ export function noUploadError(name: string): ClusterError {
 }
 
 /** Creates a garbage entry. `revision` is not stored, so callers pass 0 for an entry that is about to be written. */
-function toGarbage({ name, content, size }: Occupant, revision: number): Pending {
+function toGarbage({ name, content, size }: Occupant, revision: number): PendingContent {
   return { name, content, size, keepMs: 0, revision };
 }
 
 /** Returns the commit condition that an entry is unchanged. Revision 0 means that it must not exist yet. */
-function revisionCondition({ content, revision }: Pending): { readonly path: string; readonly revision: number } {
+function revisionCondition({ content, revision }: PendingContent): {
+  readonly path: string;
+  readonly revision: number;
+} {
   return { path: `${pendingPath}/${content}`, revision };
 }
 
-function putPending(pending: Pending): RegistryCommit['writes'][number] {
+function putPending(pending: PendingContent): RegistryCommit['writes'][number] {
   return {
     type: 'put',
     path: revisionCondition(pending).path,
@@ -247,7 +253,7 @@ function readFile(entry: RegistryEntry): object {
   return readEntry(entry, { sha256: 'string', storedMs: 'number', upload: 'string' });
 }
 
-function readPending(entry: RegistryEntry): Pending;
+function readPending(entry: RegistryEntry): PendingContent;
 function readPending(entry: RegistryEntry): object {
   return readEntry(entry, { keepMs: 'number' });
 }

@@ -39,7 +39,7 @@ export class ContentStream {
   /** Creates the stream unless it exists. */
   async create(settings: Pick<StreamSettings, 'copies'>): Promise<void> {
     // `whenFull: 'refuse'` makes a full stream reject new records instead of deleting old ones.
-    await this.#streams.join(this.name, { ...settings, whenFull: 'refuse' });
+    await this.#streams.defineIfAbsent(this.name, { ...settings, whenFull: 'refuse' });
   }
 
   async remove(): Promise<void> {

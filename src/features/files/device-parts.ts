@@ -11,7 +11,7 @@ import { partBytes } from './wires.js';
  * instead of by HTTP. `ticket` is the token of a signed URL. A range can span two of the fixed-size parts in which a
  * file is stored.
  */
-export function extend(host: FeatureHost): Partial<DeviceServices> {
+export function createExtension(host: FeatureHost): Partial<DeviceServices> {
   return {
     file: async ({ product, id }, { ticket, offset, length }) => {
       checkInteger('length', length, 0, partBytes);

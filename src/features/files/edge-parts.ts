@@ -9,7 +9,7 @@ import { partBytes } from './wires.js';
  * On a hub, serves an edge the files for which it has the token of a signed URL (`ticket`). `describe` returns the
  * metadata, and `read` streams the bytes in parts of a fixed size, starting at the part with the index `from`.
  */
-export function extend(host: FeatureHost): FilesForEdges {
+export function createExtension(host: FeatureHost): FilesForEdges {
   const open = async (ticket: string, edge: string): Promise<OpenContent> =>
     (await host.use(filesRef)).contents.open(ticket, edge);
   return {

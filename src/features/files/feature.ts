@@ -8,7 +8,7 @@ import { deviceServices } from '../devices/api/device-services.js';
 import { devices } from '../devices/feature.js';
 import { filesForEdges, hubAccessOf } from '../edge/api/hub-files.js';
 import { edge } from '../edge/feature.js';
-import { adaptOrder } from './edge-orders.js';
+import { redirectDownloadToEdge } from './edge-orders.js';
 import { fileStreamPrefix } from './file-names.js';
 import { createFilesClient } from './files-client.js';
 import { filesRef } from './files-ref.js';
@@ -69,7 +69,7 @@ function serveHubCache(host: FilesHost): void {
   const load = async () => must((await host.use(filesRef)).copies, 'the copies of an edge');
   rpc.register(hubCacheContract, createLazyMethods(load, ['open', 'part']), { id: 'node' });
   if (host.storage !== undefined) serveSpace(host);
-  hubAccessOf(host).adaptRequest = (topic, value) => adaptOrder(host, topic, value);
+  hubAccessOf(host).adaptRequest = (topic, value) => redirectDownloadToEdge(host, topic, value);
 }
 
 /**

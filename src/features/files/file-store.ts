@@ -10,7 +10,7 @@ import { findTenant } from '../../base/tenant-names.js';
 import { every } from '../../base/time/every.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { FileInfo, SignedFile } from './api.js';
-import { type Catalog, noUploadError, type Pending, type StoredFile, untilCommitted } from './catalog.js';
+import { type Catalog, noUploadError, type PendingContent, type StoredFile, untilCommitted } from './catalog.js';
 import { ContentStream, contentStreamPrefix } from './content-stream.js';
 import type { DiskReserve } from './disk-reserve.js';
 import { toBaseName } from './file-names.js';
@@ -123,7 +123,7 @@ export class FileStore {
     const { catalog, sweeper, reserve, streams, clock } = this.#parts;
     const keepMs = resume ? idleResumableMs : idleUploadMs;
     const request = { name, sha256, keepMs, size: size ?? 0, hasSize: size !== undefined, touchedMs: clock.wallMs() };
-    sweeper.wake();
+    sweeper.requestSweep();
     const upload = await catalog.open(
       request,
       (other) => resume && other.keepMs === keepMs && other.name === name && other.sha256 === sha256,
@@ -131,7 +131,7 @@ export class FileStore {
     const stream = this.#streamOf(upload.content);
     const create = async (): Promise<OpenUpload> => {
       // Use two replicas (`copies`), unless the nodes are configured with a default number.
-      await stream.create(streams.parts.usualCopies?.() === undefined ? { copies: 2 } : {});
+      await stream.create(streams.parts.defaultReplicationFactor?.() === undefined ? { copies: 2 } : {});
       const { size: offset } = await stream.readEnd();
       await reserve.check(Math.max(0, (size ?? 0) - offset), stream);
       return { upload: upload.content, offset };
@@ -203,7 +203,7 @@ export class FileStore {
   }
 
   /** Verifies the stored bytes and appends the seal. Resolves with their SHA-256. */
-  async #seal(upload: Pending, sent: UploadEnd): Promise<string> {
+  async #seal(upload: PendingContent, sent: UploadEnd): Promise<string> {
     const stream = this.#streamOf(upload.content);
     const { parts, size, sha256, seal } = await stream.measure();
     for (const expected of [sent.size, ...(upload.hasSize === true ? [upload.size] : [])]) {
@@ -230,14 +230,14 @@ export class FileStore {
     }
   }
 
-  async #findUpload({ name, upload }: NamedUpload): Promise<Pending | undefined> {
+  async #findUpload({ name, upload }: NamedUpload): Promise<PendingContent | undefined> {
     const found = await this.#parts.catalog.findPending(upload);
     // An entry with a `keepMs` of 0 is garbage, not an upload.
     return found?.name === name && found.keepMs > 0 ? found : undefined;
   }
 
   /** Returns an upload, and records its activity at most once per `touchMs`. */
-  async #touch(named: NamedUpload): Promise<Pending> {
+  async #touch(named: NamedUpload): Promise<PendingContent> {
     const upload = await this.#findUpload(named);
     if (upload === undefined) throw noUploadError(named.name);
     const wallMs = this.#parts.clock.wallMs();
@@ -254,7 +254,7 @@ export class FileStore {
 
   /** Runs `work`, and discards the upload if it fails with an error for which `canContinue` is false. */
   async #discardOnError<Result>(
-    { name, content }: Pending,
+    { name, content }: PendingContent,
     work: () => Promise<Result>,
     canContinue = isRetryable,
   ): Promise<Result> {

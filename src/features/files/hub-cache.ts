@@ -20,7 +20,7 @@ import { Lanes } from './lanes.js';
 import { verifySignedToken, createSignedToken, noContentError, parseSignedToken } from './signed-urls.js';
 import { partBytes, type Seal } from './wires.js';
 
-export interface HubCacheParts {
+export interface HubCacheDeps {
   /** Name of this node. */
   readonly self: string;
   readonly streams: NodeStreams;
@@ -38,7 +38,7 @@ interface CacheEntry {
   readonly content: string;
   readonly stream: ContentStream;
   /** Aborted when the entry is dropped or the cache stops. */
-  readonly end: AbortController;
+  readonly abortController: AbortController;
   /** Notifies waiting readers when `readyParts` changes or the entry is aborted. */
   readonly changes: Listeners<undefined>;
   size: number;
@@ -79,7 +79,7 @@ const [requesterLookupsMax, lookupsMax] = [1000, 10_000];
  * evicts the least recently used entries.
  */
 export class HubCache {
-  readonly #parts: HubCacheParts;
+  readonly #deps: HubCacheDeps;
   readonly #entries = new Map<string, CacheEntry>();
   /** Recent permanent download errors by content id. */
   readonly #recentFailures = new BoundedMap<string, { readonly error: unknown; readonly untilMs: number }>(entriesMax);
@@ -90,13 +90,13 @@ export class HubCache {
   #lookupCount = 0;
   #stopCleanup: CancelTimer | undefined;
 
-  constructor(parts: HubCacheParts) {
-    this.#parts = parts;
+  constructor(deps: HubCacheDeps) {
+    this.#deps = deps;
   }
 
   /** Loads the entries from before a restart. */
   async start(): Promise<void> {
-    const { streams, clock, logger } = this.#parts;
+    const { streams, clock, logger } = this.#deps;
     for (const name of streams.local?.names().filter((one) => one.startsWith(hubCacheStreamPrefix)) ?? []) {
       // The name of a stream is `scalebus-file-of-hub.CONTENT.HASH`, where the hash identifies this node.
       const entry = this.#add(name.split('.')[1] ?? '', name);
@@ -118,22 +118,28 @@ export class HubCache {
     }
   }
 
-  async open({ ticket: text, asker }: { readonly ticket: string; readonly asker: string }): Promise<Seal> {
-    const { secrets, clock } = this.#parts;
-    const ticket = parseSignedToken(text);
-    const seal = this.#entries.get(ticket.content)?.seal ?? (await this.#fetchSeal(ticket.content, text, asker));
+  async open({
+    ticket: tokenText,
+    asker: requester,
+  }: {
+    readonly ticket: string;
+    readonly asker: string;
+  }): Promise<Seal> {
+    const { secrets, clock } = this.#deps;
+    const token = parseSignedToken(tokenText);
+    const seal = this.#entries.get(token.content)?.seal ?? (await this.#fetchSeal(token.content, tokenText, requester));
     // `majorityMs` is the wall-clock time by the majority of the nodes, so one wrong clock cannot decide the expiry.
-    verifySignedToken(secrets, ticket, seal.key, majorityMs(clock));
-    this.#touchEntry(ticket.content);
+    verifySignedToken(secrets, token, seal.key, majorityMs(clock));
+    this.#touchEntry(token.content);
     return seal;
   }
 
   async part({ content, index }: { readonly content: string; readonly index: number }): Promise<Uint8Array> {
     const entry = this.#touchEntry(content);
-    const { signal } = entry.end;
+    const { signal } = entry.abortController;
     const isReadyOrAborted = (): boolean => index < entry.readyParts || signal.aborted;
     if (entry.state === 'resting') void this.#fetch(entry);
-    if (!(await waitUntil(this.#parts.clock, partTimeoutMs, isReadyOrAborted, (done) => entry.changes.add(done)))) {
+    if (!(await waitUntil(this.#deps.clock, partTimeoutMs, isReadyOrAborted, (done) => entry.changes.add(done)))) {
       throw new ClusterError('unavailable', 'the hub has not sent this part of the file yet: try again');
     }
     signal.throwIfAborted();
@@ -149,14 +155,14 @@ export class HubCache {
   #touchEntry(content: string): CacheEntry {
     const entry = this.#entries.get(content);
     if (entry === undefined) throw this.#findRecentFailure(content) ?? noContentError();
-    entry.usedAtMs = this.#parts.clock.now();
+    entry.usedAtMs = this.#deps.clock.now();
     return entry;
   }
 
   #findRecentFailure(content: string): ClusterError | undefined {
-    const refusal = this.#recentFailures.get(content);
-    if (refusal === undefined || this.#parts.clock.now() >= refusal.untilMs) return undefined;
-    return ClusterError.from(refusal.error, 'internal');
+    const failure = this.#recentFailures.get(content);
+    if (failure === undefined || this.#deps.clock.now() >= failure.untilMs) return undefined;
+    return ClusterError.from(failure.error, 'internal');
   }
 
   /**
@@ -164,7 +170,7 @@ export class HubCache {
    * one is sent at a time, and the requesters take turns. A client that sends many invalid tokens can therefore not
    * saturate the link, and delays the lookup of another client by only one round trip.
    */
-  async #fetchSeal(content: string, ticket: string, requester: string): Promise<Seal> {
+  async #fetchSeal(content: string, token: string, requester: string): Promise<Seal> {
     const requesterLookups = this.#lookups.get(requester) ?? 0;
     // The second half of the total limit is reserved for requesters that have no lookup yet.
     if (
@@ -178,7 +184,7 @@ export class HubCache {
     try {
       return await this.#serialize(
         requester,
-        async () => this.#entries.get(content)?.seal ?? this.#addFromHub(content, ticket),
+        async () => this.#entries.get(content)?.seal ?? this.#addFromHub(content, token),
       );
     } finally {
       this.#adjustLookupCount(requester, -1);
@@ -192,25 +198,25 @@ export class HubCache {
     else this.#lookups.set(requester, count);
   }
 
-  async #addFromHub(content: string, ticket: string): Promise<Seal> {
+  async #addFromHub(content: string, token: string): Promise<Seal> {
     const refusal = this.#findRecentFailure(content);
     if (refusal !== undefined) throw refusal;
-    const seal = await this.#parts.hub().describe(ticket);
+    const seal = await this.#deps.hub().describe(token);
     if (!this.#entries.has(content)) {
       await this.#makeSpace(seal);
-      await this.#parts.reserve.check(seal.size);
+      await this.#deps.reserve.check(seal.size);
     }
-    const name = `${hubCacheStreamPrefix}${content}.${hashText(this.#parts.self) >>> 0}`;
+    const name = `${hubCacheStreamPrefix}${content}.${hashText(this.#deps.self) >>> 0}`;
     Object.assign(this.#entries.get(content) ?? this.#add(content, name), { seal, size: seal.size });
     return seal;
   }
 
   #add(content: string, name: string): CacheEntry {
-    const { streams, clock } = this.#parts;
+    const { streams, clock } = this.#deps;
     const entry: CacheEntry = {
       content,
       stream: new ContentStream(streams, name),
-      end: new AbortController(),
+      abortController: new AbortController(),
       changes: new Listeners(),
       size: 0,
       seal: undefined,
@@ -227,7 +233,7 @@ export class HubCache {
    * `partTimeoutMs`, because two concurrent downloads would otherwise keep evicting each other.
    */
   async #makeSpace({ name, size }: Seal): Promise<void> {
-    const { bytesMax, clock } = this.#parts;
+    const { bytesMax, clock } = this.#deps;
     const entries = [...this.#entries.values()].toSorted((left, right) => left.usedAtMs - right.usedAtMs);
     while (entries.length >= entriesMax || entries.reduce((sum, entry) => sum + entry.size, size) > bytesMax) {
       const oldest = entries.shift();
@@ -241,9 +247,9 @@ export class HubCache {
 
   /** Downloads a content. Resumes after a lost link for as long as a device waits. */
   async #fetch(entry: CacheEntry): Promise<void> {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     entry.state = 'fetching';
-    const hasEnded = (): boolean => entry.end.signal.aborted;
+    const hasEnded = (): boolean => entry.abortController.signal.aborted;
     while (entry.seal !== undefined && !hasEnded() && clock.now() - entry.usedAtMs <= partTimeoutMs) {
       try {
         return await this.#transfer(entry, entry.seal);
@@ -264,31 +270,31 @@ export class HubCache {
 
   async #transfer(entry: CacheEntry, seal: Seal): Promise<void> {
     const { stream, changes } = entry;
-    const count = Math.ceil(seal.size / partBytes);
+    const partCount = Math.ceil(seal.size / partBytes);
     const setReady = (ready: number): void => {
       entry.readyParts = ready;
       changes.tell(undefined);
     };
     await stream.create({ copies: 1 });
     // Resume after the parts that are already stored. The last part is not marked ready until the hash is verified.
-    let from = Math.min(count, await stream.countRecords());
-    setReady(Math.min(from, count - 1));
+    let from = Math.min(partCount, await stream.countRecords());
+    setReady(Math.min(from, partCount - 1));
     const request = { ticket: this.#createToken(entry, seal), from };
-    for await (const part of from < count ? this.#parts.hub().read(request, entry.end.signal) : []) {
-      await this.#parts.reserve.append(stream, from, [part]);
+    for await (const part of from < partCount ? this.#deps.hub().read(request, entry.abortController.signal) : []) {
+      await this.#deps.reserve.append(stream, from, [part]);
       from += 1;
-      setReady(Math.min(from, count - 1));
+      setReady(Math.min(from, partCount - 1));
     }
     if ((await stream.measure()).sha256 !== seal.sha256) {
       throw new ClusterError('damaged', `file ${seal.name} has come from the hub with another SHA-256`);
     }
-    await stream.append(count, [seal]);
+    await stream.append(partCount, [seal]);
     entry.state = 'complete';
-    setReady(count);
+    setReady(partCount);
   }
 
   #createToken({ content }: CacheEntry, { key }: Seal): string {
-    return createSignedToken(this.#parts.secrets, content, key, this.#parts.clock.wallMs() + unusedTtlMs);
+    return createSignedToken(this.#deps.secrets, content, key, this.#deps.clock.wallMs() + unusedTtlMs);
   }
 
   /**
@@ -296,13 +302,13 @@ export class HubCache {
    * checks whether the hub still has the file, and deletes the entry if not.
    */
   async #cleanUp(): Promise<void> {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     for (const entry of this.#entries.values()) {
       const idleMs = clock.now() - entry.usedAtMs;
       try {
         if (idleMs >= unusedTtlMs) await this.#drop(entry);
         else if (idleMs <= cleanupIntervalMs && entry.seal) {
-          await this.#parts.hub().describe(this.#createToken(entry, entry.seal));
+          await this.#deps.hub().describe(this.#createToken(entry, entry.seal));
         }
       } catch (error) {
         if (readField(error, 'code') === 'not-found') await this.#drop(entry);
@@ -317,12 +323,12 @@ export class HubCache {
     abortEntry(entry, why);
     await entry.stream.remove().catch((error: unknown) => {
       const text = 'the copy of a file of the hub could not be deleted: remove its stream';
-      this.#parts.logger.warn(text, { stream: entry.stream.name, error });
+      this.#deps.logger.warn(text, { stream: entry.stream.name, error });
     });
   }
 }
 
 function abortEntry(entry: CacheEntry, why: unknown): void {
-  entry.end.abort(why);
+  entry.abortController.abort(why);
   entry.changes.tell(undefined);
 }

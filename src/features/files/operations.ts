@@ -21,7 +21,7 @@ const longTimeout = { timeoutMs: 60_000 };
 
 /**
  * Management operations on files. Each binds a method of the files service (`wire`) to an HTTP endpoint and a CLI
- * command. `answer` replaces the default handler, and `commands` names the CLI commands that do the same.
+ * command. `handleHttp` replaces the default handler, and `commands` names the CLI commands that do the same.
  */
 export const operations = [
   defineGroup('file', 'store files in the cluster, and sign URLs for devices'),
@@ -65,7 +65,7 @@ export const operations = [
     wire: wires.begin,
     tenants: tenantCall,
     http: 'POST /api/files/begin',
-    answer: (input, { invoke }) => invoke(wires.begin, input, longTimeout),
+    handleHttp: (input, { invoke }) => invoke(wires.begin, input, longTimeout),
     commands: ['file put'],
   }),
   defineOperation({
@@ -76,7 +76,7 @@ export const operations = [
     tenants: tenantCall,
     http: 'POST /api/files/write',
     audit: false,
-    answer: ({ base64, ...position }, { invoke }) =>
+    handleHttp: ({ base64, ...position }, { invoke }) =>
       invoke(wires.write, { ...position, bytes: readBase64(base64) }, longTimeout),
     commands: ['file put'],
   }),
@@ -87,7 +87,7 @@ export const operations = [
     wire: wires.finish,
     tenants: tenantCallWithFile,
     http: 'POST /api/files/finish',
-    answer: (input, { invoke }) => invoke(wires.finish, input, { timeoutMs: finishTimeoutMs }),
+    handleHttp: (input, { invoke }) => invoke(wires.finish, input, { timeoutMs: finishTimeoutMs }),
     commands: ['file put'],
   }),
   defineOperation({

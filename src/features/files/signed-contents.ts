@@ -18,7 +18,7 @@ export interface OpenContent extends Seal {
   readPart(index: number): Promise<Uint8Array>;
 }
 
-export interface SignedContentsParts {
+export interface SignedContentsDeps {
   readonly streams: NodeStreams;
   readonly rpc: RpcManager;
   readonly clock: Clock;
@@ -28,10 +28,10 @@ export interface SignedContentsParts {
 
 /**
  * Loads the parts of a content. `check` runs before each read, even if the part is cached. A reader often reads the
- * same part several times in a row, and `isNextPart` is true for its first read after it has moved to another one.
+ * same part several times in a row, and `hasChangedPart` is true for its first read after it has moved to another one.
  */
 interface PartSource {
-  readonly check?: (isNextPart: boolean) => Promise<void>;
+  readonly check?: (hasChangedPart: boolean) => Promise<void>;
   readonly load: (index: number) => Promise<Uint8Array>;
 }
 
@@ -39,7 +39,7 @@ interface PartSource {
 const cachedPartsMax = 64;
 const cachedSealsMax = 5000;
 /** Maximum number of parts that are read from streams concurrently. */
-const laneCount = 4;
+const concurrentReadsMax = 4;
 /** Timeout of calls to an edge's cache. It is longer than the time that the cache waits for a part from the hub. */
 const edgeCallMs = 70_000;
 
@@ -52,15 +52,15 @@ const edgeCallMs = 70_000;
  * an unknown content is assumed to refer to a file of the hub.
  */
 export class SignedContents {
-  readonly #parts: SignedContentsParts;
+  readonly #deps: SignedContentsDeps;
   readonly #sealCache = new BoundedMap<string, Promise<Seal>>(cachedSealsMax);
   readonly #partCache = new BoundedMap<string, Promise<Uint8Array>>(cachedPartsMax);
   /** For each content that is larger than the cache, the reader that last read a part. */
   readonly #lastReaders = new BoundedMap<string, OpenContent>(cachedPartsMax);
-  readonly #lanes = new Lanes(laneCount);
+  readonly #readLimit = new Lanes(concurrentReadsMax);
 
-  constructor(parts: SignedContentsParts) {
-    this.#parts = parts;
+  constructor(deps: SignedContentsDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -68,32 +68,32 @@ export class SignedContents {
    * schedules its requests to the hub fairly. Rejects with `not-found`, or with `unauthorized` if the token has expired
    * or its tenant is suspended.
    */
-  async open(text: string, requester: string): Promise<OpenContent> {
-    const { streams, secrets, clock, access } = this.#parts;
-    const ticket = parseSignedToken(text);
-    const stream = new ContentStream(streams, contentStreamPrefix + ticket.content);
+  async open(tokenText: string, requester: string): Promise<OpenContent> {
+    const { streams, secrets, clock, access } = this.#deps;
+    const token = parseSignedToken(tokenText);
+    const stream = new ContentStream(streams, contentStreamPrefix + token.content);
     // If the file was removed while this node was down, the node still believes that its stream exists. `forgetRemoved`
     // corrects that, so that `isKnown` can be trusted.
     await streams.forgetRemoved(stream.name);
-    if (!stream.isKnown) return this.#openAtEdge(ticket, { ticket: text, asker: requester });
+    if (!stream.isKnown) return this.#openAtEdge(token, { ticket: tokenText, asker: requester });
     const seal = await loadCached(this.#sealCache, stream.name, async () => {
       const found = (await stream.readEnd().catch(rethrowWithoutStreamName)).seal;
       if (found === undefined) throw noContentError();
       return found;
     });
     // `majorityMs` is the wall-clock time by the majority of the nodes, so one wrong clock cannot decide the expiry.
-    verifySignedToken(secrets, ticket, seal.key, majorityMs(clock));
+    verifySignedToken(secrets, token, seal.key, majorityMs(clock));
     // A tenant has a `phase` only while it is not active.
     if (seal.tenant !== undefined && access.findTenant(seal.tenant)?.phase !== undefined) {
       throw new ClusterError('unauthorized', 'the tenant of this file is suspended');
     }
-    return this.#createReader(ticket.content, seal, {
-      async check(isNextPart) {
+    return this.#createReader(token.content, seal, {
+      async check(hasChangedPart) {
         // Check that the file still exists, because cached parts outlive it.
-        if (isNextPart) await streams.forgetRemoved(stream.name);
+        if (hasChangedPart) await streams.forgetRemoved(stream.name);
         if (!stream.isKnown) throw noContentError();
       },
-      load: (index) => this.#lanes.run(ticket.content, () => stream.readPart(index).catch(rethrowWithoutStreamName)),
+      load: (index) => this.#readLimit.run(token.content, () => stream.readPart(index).catch(rethrowWithoutStreamName)),
     });
   }
 
@@ -109,21 +109,21 @@ export class SignedContents {
     const isLarge = seal.size > cachedPartsMax * partBytes;
     let [lastIndex, isOnlyReader] = [-1, true];
     const readPart = async (index: number): Promise<Uint8Array> => {
-      const isNextPart = lastIndex >= 0 && index !== lastIndex;
+      const hasChangedPart = lastIndex >= 0 && index !== lastIndex;
       if (isLarge) {
         // `isOnlyReader` stays true while no other reader touches this content, and is reset to true for each new part.
         // `lastIndex` is -1 before the first read.
-        isOnlyReader &&= lastIndex < 0 || this.#lastReaders.get(content) === opened;
-        this.#lastReaders.set(content, opened);
-        if (isNextPart && isOnlyReader) this.#partCache.delete(`${content} ${lastIndex}`);
-        isOnlyReader ||= isNextPart;
+        isOnlyReader &&= lastIndex < 0 || this.#lastReaders.get(content) === reader;
+        this.#lastReaders.set(content, reader);
+        if (hasChangedPart && isOnlyReader) this.#partCache.delete(`${content} ${lastIndex}`);
+        isOnlyReader ||= hasChangedPart;
       }
       lastIndex = index;
-      await check?.(isNextPart);
+      await check?.(hasChangedPart);
       return loadCached(this.#partCache, `${content} ${index}`, () => load(index));
     };
-    const opened = { ...seal, readPart };
-    return opened;
+    const reader = { ...seal, readPart };
+    return reader;
   }
 
   /**
@@ -131,7 +131,7 @@ export class SignedContents {
    * file is fetched from the hub only once, whichever nodes the devices are connected to.
    */
   async #openAtEdge({ content }: SignedToken, request: { ticket: string; asker: string }): Promise<OpenContent> {
-    const { rpc } = this.#parts;
+    const { rpc } = this.#deps;
     const nodes = rpc.instances(hubCacheContract.name).map(({ node }) => node);
     const node = nodes[findRendezvous(content, nodes)];
     if (node === undefined) throw noContentError();

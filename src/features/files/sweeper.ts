@@ -3,7 +3,7 @@ import type { Unlisten } from '../../base/listeners.js';
 import type { Logger } from '../../base/logger.js';
 import { every } from '../../base/time/every.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
-import type { Catalog, Pending, StoredFile } from './catalog.js';
+import type { Catalog, PendingContent, StoredFile } from './catalog.js';
 import { ContentStream, contentStreamPrefix } from './content-stream.js';
 import { IdleUploads } from './machine/catalog-rules.js';
 
@@ -40,12 +40,14 @@ export class Sweeper {
     this.#parts = parts;
     this.#disposers = [
       every(parts.clock, sweepIntervalMs, () => void this.#run()),
-      parts.streams.parts.directory.listen((name) => (name.startsWith(contentStreamPrefix) ? this.wake() : undefined)),
+      parts.streams.parts.directory.listen((name) =>
+        name.startsWith(contentStreamPrefix) ? this.requestSweep() : undefined,
+      ),
     ];
   }
 
   /** Makes the next timer tick run a sweep. */
-  wake(): void {
+  requestSweep(): void {
     this.#dueAtMs = 0;
   }
 
@@ -53,8 +55,8 @@ export class Sweeper {
    * Marks a file or an upload as garbage in the catalog, and deletes its content. An entry whose `keepMs` is 0 is
    * already marked. Resolves with false if the entry has changed meanwhile.
    */
-  async discard(entry: StoredFile | Pending): Promise<boolean> {
-    this.wake();
+  async discard(entry: StoredFile | PendingContent): Promise<boolean> {
+    this.requestSweep();
     const garbage = 'keepMs' in entry && entry.keepMs === 0 ? entry : await this.#parts.catalog.discard(entry);
     if (garbage !== undefined) await this.#runCleanupStep(() => this.#delete(garbage));
     return garbage !== undefined;
@@ -64,9 +66,9 @@ export class Sweeper {
     for (const end of this.#disposers) end();
   }
 
-  async #delete(garbage: Pending): Promise<void> {
+  async #delete(garbage: PendingContent): Promise<void> {
     await new ContentStream(this.#parts.streams, contentStreamPrefix + garbage.content).remove();
-    await this.#parts.catalog.forget(garbage);
+    await this.#parts.catalog.removeEntry(garbage);
   }
 
   async #run(): Promise<void> {
@@ -83,8 +85,8 @@ export class Sweeper {
     // List the streams before the catalog. A content enters the catalog before its stream exists, so a new upload is
     // never mistaken for an orphan.
     const names = [...streams.parts.directory.names()];
-    const { mark, files, pending } = await catalog.list();
-    if (pending.length > 0) this.wake();
+    const { contentIdPrefix: mark, files, pending } = await catalog.list();
+    if (pending.length > 0) this.requestSweep();
     for (const upload of this.#idle.findIdle(pending, clock.now())) await this.discard(upload);
     // Delete the streams that the catalog does not list, but only those whose id begins with `mark`, a random prefix
     // that each new registry chooses. If the registry was lost and recreated empty, the streams of all earlier files
@@ -105,7 +107,7 @@ export class Sweeper {
       await work();
     } catch (error) {
       this.#parts.logger.debug('the rest of a file could not be deleted; it is retried', { error });
-      this.wake();
+      this.requestSweep();
     }
   }
 }

@@ -11,7 +11,7 @@ import { filesRef } from './files-ref.js';
  * Lists the files and uploads of tenants, for the code that measures and deletes a tenant's data. Each is reported with
  * its size and a function that removes it. The catalog lists a file until the stream with its bytes is deleted.
  */
-export function extend(host: FeatureHost): TenantPart {
+export function createExtension(host: FeatureHost): TenantPart {
   return async (search) => {
     if ((await host.api(registry).children(catalogRoot)).length === 0) return;
     const { catalog, sweeper } = await host.use(filesRef);
@@ -22,7 +22,7 @@ export function extend(host: FeatureHost): TenantPart {
         // Remove the stream here too, because the sweeper alone would wait forever for a lost node.
         if (await sweeper.discard(entry)) await removeStream(host, stream);
       };
-      search.shared('files and uploads', findTenant(entry.name), remove, findLeaderBytes(host, stream));
+      search.reportShared('files and uploads', findTenant(entry.name), remove, findLeaderBytes(host, stream));
     }
   };
 }

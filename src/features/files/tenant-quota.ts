@@ -7,7 +7,7 @@ import { catalogRoot } from './catalog.js';
 import { filesRef } from './files-ref.js';
 
 /** Reports how much of its `fileMax` quota a tenant's files and uploads use. */
-export function extend(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse> {
+export function createExtension(host: FeatureHost): (tenant: Tenant) => Promise<QuotaUse> {
   return async ({ name, fileBytesMax: limit = defaultFileBytes }) => {
     const quota = { quota: 'fileMax', unit: 'bytes', limit, used: 0 } as const;
     if ((await host.api(registry).children(catalogRoot)).length === 0) return quota;

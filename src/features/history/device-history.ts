@@ -8,7 +8,7 @@ import { nestReadings } from './query/nest-readings.js';
 import { historyService } from './wires.js';
 
 /** Lets `devices.history` read the history, and `devices.remove` delete it. */
-export function extend(host: FeatureHost): RecordedHistory {
+export function createExtension(host: FeatureHost): RecordedHistory {
   const history = host.api(historyRef);
   return {
     findReader: async (product) => {

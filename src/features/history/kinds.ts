@@ -51,7 +51,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
     findLoss: async ({ before, after }) => {
       if (after === undefined) return undefined;
       const next = documentToDefinition(after);
-      if (before !== undefined) return findLoss(toLimits(documentToDefinition(before)), next);
+      if (before !== undefined) return findLoss(toRetentionLimits(documentToDefinition(before)), next);
       // Even a new document may delete data, because a history of this name can be left over from the nodes' `history`
       // option or from a deleted document. Its streams reveal that, or, if it used a database, the queue of its bridge.
       // Its earlier retention is unknown, so pass no limits (`{}`), which makes every new limit count as a possible
@@ -62,7 +62,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
     },
     start: async (document) => {
       const documentExists = (): boolean => exists(`history/${document.name}`);
-      return (await load()).run(documentToDefinition(document), { isWanted: documentExists });
+      return (await load()).run(documentToDefinition(document), { documentExists: documentExists });
     },
   };
   return { history };
@@ -77,7 +77,7 @@ export const documentKinds: Record<string, DocumentKind> = {
 };
 
 function findLoss(before: RetentionLimits, after: HistoryDefinition): DataLoss {
-  return limitsToLoss(before, toLimits(after), {
+  return limitsToLoss(before, toRetentionLimits(after), {
     keepMs: (limit) => `readings, events and alarms older than ${durationToText(limit)}`,
     ...(!after.database && {
       keepSummariesMs: (limit: number) => `hourly summaries older than ${durationToText(limit)}`,
@@ -92,7 +92,7 @@ function findLoss(before: RetentionLimits, after: HistoryDefinition): DataLoss {
  * Returns the ages and the size beyond which a history deletes data. `bytes` is the size of the queue of reports that
  * wait for an external database. It only counts if that queue drops old messages when it is full.
  */
-function toLimits({ settings: { keepMs, keepSummariesMs }, database }: HistoryDefinition): RetentionLimits {
+function toRetentionLimits({ settings: { keepMs, keepSummariesMs }, database }: HistoryDefinition): RetentionLimits {
   const { bytes = findSizeBytes(defaultQueueSize), whenFull } = database?.queue ?? {};
   return { keepMs, keepSummariesMs, bytes: database === undefined || whenFull === 'refuse' ? undefined : bytes };
 }

@@ -18,7 +18,7 @@ export interface RunOptions {
    * Whether the history's document still exists. A history that failed to start keeps its products reserved, and nobody
    * calls its `stop`. This is how the reservation ends when its document is deleted.
    */
-  readonly isWanted?: () => boolean;
+  readonly documentExists?: () => boolean;
   readonly runStore?: HistoriesDeps['runStore'];
 }
 
@@ -27,7 +27,7 @@ interface HistoryRecord {
   readonly definition: HistoryDefinition;
   /** The store. It is `undefined` while it starts, after a failed start, and after it has stopped. */
   running: RunningStore | undefined;
-  readonly isWanted: () => boolean;
+  readonly documentExists: () => boolean;
 }
 
 /**
@@ -70,10 +70,10 @@ export class NodeHistories implements HistoryStores {
    * queries for them.
    */
   async run(definition: HistoryDefinition, options: RunOptions = {}): Promise<RunningHistory> {
-    const { isWanted = () => true, runStore = this.#deps.runStore } = options;
+    const { documentExists = () => true, runStore = this.#deps.runStore } = options;
     const { name } = definition;
     this.check(definition);
-    const record: HistoryRecord = { definition, isWanted, running: undefined };
+    const record: HistoryRecord = { definition, documentExists, running: undefined };
     this.#histories.set(name, record);
     this.#rebuildIndexes();
     const owns = (product: string): boolean => this.#findHistory(product)?.definition.name === name;
@@ -140,8 +140,8 @@ export class NodeHistories implements HistoryStores {
   }
 }
 
-function isDeleted({ running, isWanted }: HistoryRecord): boolean {
-  return running === undefined && !isWanted();
+function isDeleted({ running, documentExists }: HistoryRecord): boolean {
+  return running === undefined && !documentExists();
 }
 
 function toNamed({ definition: { name, tenant, products, settings, database }, running }: HistoryRecord): NamedStore {

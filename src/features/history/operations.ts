@@ -4,7 +4,7 @@
  * The less obvious fields of an operation are:
  * - `right`: the required permission.
  * - `wire`: the RPC method behind the operation.
- * - `answer`: handles the HTTP request. `relay` handles a client that calls the RPC method directly.
+ * - `handleHttp`: handles the HTTP request. `relay` handles a client that calls the RPC method directly.
  * - `tenants`: translates between a tenant's names and cluster-wide names. It is `by-view` if the operation only calls
  *   methods that already do so.
  * - `audit`: the inputs for the audit log. A boolean one is given as `[field, word for true, word for false]`.
@@ -74,7 +74,7 @@ export const operations = [
     wire: wires.query,
     tenants: { input: toClusterQuery, output: toOwnResult },
     http: 'GET /api/readings/query',
-    answer: (input, request) => queryInScope(request, wires.query, { ...toQuery(input), valuesMax: jsonValuesMax }),
+    handleHttp: (input, request) => queryInScope(request, wires.query, { ...toQuery(input), valuesMax: jsonValuesMax }),
     relay: (input, request) => callInScope({ ...input, valuesMax: jsonValuesMax }, request),
     commands: ['readings query'],
   }),
@@ -84,7 +84,7 @@ export const operations = [
     input: fields(queryInputs),
     tenants: 'by-view',
     http: 'GET /api/readings/rows',
-    answer: async (input, request): Promise<HistoryCompleteness & { readonly rows: readonly HistoryRow[] }> => {
+    handleHttp: async (input, request): Promise<HistoryCompleteness & { readonly rows: readonly HistoryRow[] }> => {
       const result = await queryInScope(request, wires.query, { ...toQuery(input), valuesMax: rowValuesMax });
       const { completeUntilMs, notes } = result;
       const rows = await finishSoon(request.clock, listRowsInSlices(result));
@@ -108,7 +108,7 @@ export const operations = [
     wire: wires.points,
     tenants: { input: toClusterQuery, output: toOwnPoints },
     http: 'GET /api/readings',
-    answer: (input, request) => queryInScope(request, wires.points, toQuery(input)),
+    handleHttp: (input, request) => queryInScope(request, wires.points, toQuery(input)),
     relay: callInScope,
     commands: ['readings ls'],
   }),
@@ -120,7 +120,7 @@ export const operations = [
     tenants: { input: toClusterQuery, output: toOwnPoints },
     http: 'GET /api/readings/all',
     events: itemEvents,
-    answer: (input, request) => readInScope(request, toQuery(input)),
+    handleHttp: (input, request) => readInScope(request, toQuery(input)),
     relay: (input, { items, caller }) => items(inScope(input, caller)),
     commands: ['readings ls', 'readings export'],
   }),
@@ -140,12 +140,12 @@ export const operations = [
       wide: flag('--wide', 'in CSV, give each property a column', toggle),
       localTimes: flag('--local-times', 'in CSV, write the times as they are in --zone, with their offset', toggle),
     }),
-    run: async (work, { file, wide, localTimes, ...input }) => {
+    run: async (runtime, { file, wide, localTimes, ...input }) => {
       const { exportReadings } = await import('./commands/export-readings.js');
       // Do not stop at the current time, because the clock of a device can be ahead.
       const query = { from: 0, to: readingLimits.timeMsMax, ...toQuery(input) };
-      await exportReadings(work, { path: file, wide, localTimes, zone: input.zone }, () =>
-        work.follow(wires.read, query),
+      await exportReadings(runtime, { path: file, wide, localTimes, zone: input.zone }, () =>
+        runtime.follow(wires.read, query),
       );
     },
   }),
@@ -162,7 +162,7 @@ export const operations = [
     http: 'POST /api/readings/write',
     audit: ['source', ['dryRun', 'checked', 'stored']],
     recorded: { isFrequent: true },
-    answer: (input, request) =>
+    handleHttp: (input, request) =>
       queryInScope(request, wires.write, { ...input, points: withLongIntegers(input.points) }),
     relay: callInScope,
     commands: ['readings import'],
@@ -187,7 +187,7 @@ export const operations = [
     tenants: removeOfTenant,
     http: 'POST /api/readings/remove',
     audit: ['device'],
-    answer: (input, request) => queryInScope(request, wires.remove, input),
+    handleHttp: (input, request) => queryInScope(request, wires.remove, input),
     relay: callInScope,
     cli: {
       usage: 'readings rm <device>',
@@ -216,7 +216,7 @@ export const operations = [
       'history',
       ['dryRun', 'only counted', ''],
     ],
-    answer: (input, request) => queryInScope(request, wires.removeRange, toRemovedRange(input), compactTimeoutMs),
+    handleHttp: (input, request) => queryInScope(request, wires.removeRange, toRemovedRange(input), compactTimeoutMs),
     relay: callInScope,
     commands: ['readings cut'],
   }),
@@ -239,7 +239,7 @@ export const operations = [
     tenants: { input: toClusterMove, output: unchanged },
     http: 'POST /api/readings/move',
     audit: ['device', 'target', 'history', ['dryRun', 'only counted', '']],
-    answer: (input, request) => queryInScope(request, wires.move, toMove(input), compactTimeoutMs),
+    handleHttp: (input, request) => queryInScope(request, wires.move, toMove(input), compactTimeoutMs),
     relay: callInScope,
     commands: ['readings mv'],
   }),
@@ -259,7 +259,7 @@ export const operations = [
     wire: wires.compact,
     http: 'POST /api/readings/compact',
     audit: [],
-    answer: (_input, request) => {
+    handleHttp: (_input, request) => {
       requireHistoryService(request);
       return request.invoke(wires.compact, undefined, { timeoutMs: compactTimeoutMs });
     },
@@ -280,7 +280,7 @@ export const operations = [
     wire: wires.list,
     tenants: listOfTenant,
     http: 'GET /api/readings/histories',
-    answer: (_input, request) => (hasHistoryService(request) ? request.invoke(wires.list, undefined) : []),
+    handleHttp: (_input, request) => (hasHistoryService(request) ? request.invoke(wires.list, undefined) : []),
     cli: { usage: 'readings histories', empty: 'there is no history', lines: infoToLine },
   }),
   defineOperation({
@@ -290,7 +290,8 @@ export const operations = [
     wire: wires.entries,
     tenants: { input: toClusterQuery, output: toOwnEntries },
     http: 'GET /api/timeline',
-    answer: (input, request) => queryInScope(request, wires.entries, withAllowedKinds(toQuery(input), request.caller)),
+    handleHttp: (input, request) =>
+      queryInScope(request, wires.entries, withAllowedKinds(toQuery(input), request.caller)),
     relay: (input, request) => callInScope(withAllowedKinds({ ...input }, request.caller), request),
     commands: ['timeline'],
     differs: 'alarms need permission to view alarms',

@@ -2,7 +2,7 @@ import { replicationFactorOf } from '../../host/replication-factor.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import { historyNotesOf } from '../devices/api/history-notes.js';
-import { stopCollectingEdges } from './databases/collect-edges.js';
+import { stopEdgeUploads } from './databases/collect-edges.js';
 import { replacedBridgesOf } from './databases/replaced-bridges.js';
 import { toEmbeddedSettings } from './embedded/embedded-settings.js';
 import { runPartitions } from './embedded/run-partitions.js';
@@ -26,16 +26,19 @@ const firstStartMs = 3000;
 export async function start(host: FeatureHost<HistoryHostOptions>): Promise<RunningHistories> {
   let service: ReturnType<typeof serveHistory> | undefined;
   // Called with whether this node has any history. The query service runs only while it does.
-  const onPresence = (isPresent: boolean): void => {
+  const onHasHistories = (hasHistories: boolean): void => {
     // A node without a data directory does not serve queries: it cannot have the `history` option, so its results would
     // miss that history.
-    if (isPresent && host.storage !== undefined) service ??= serveHistory(host, histories);
+    if (hasHistories && host.storage !== undefined) service ??= serveHistory(host, histories);
     else {
       service?.stop();
       service = undefined;
     }
   };
-  const histories: NodeHistories = new NodeHistories({ runStore: (context) => runStore(host, context), onPresence });
+  const histories: NodeHistories = new NodeHistories({
+    runStore: (context) => runStore(host, context),
+    onPresence: onHasHistories,
+  });
   // Let other features find out which products have a history. They pass the commands and alarms of those products'
   // devices to the history, which records them.
   historyNotesOf(host).switchOn((product) => histories.find(product) !== undefined);
@@ -63,7 +66,7 @@ async function runStore(host: FeatureHost, context: StoreContext): Promise<Runni
   }
   // The history uses the embedded storage, but its previous definition may have named an external database. In that
   // case, stop collecting the data of edges (nodes at remote sites) for that database.
-  await stopCollectingEdges(host, context.name);
+  await stopEdgeUploads(host, context.name);
   const running = await runPartitions(host, toEmbeddedSettings(host, context), context.settings.partitions ?? 1);
   // A bridge is what forwards reports to an external database. That of the previous definition was left running until
   // the embedded storage had started, so that no report was missed. Stop it now. `true` means that it is deleted, so

@@ -14,8 +14,10 @@ export function findStoredRetention(
 ): HistoryRetention {
   // The retention periods from before the change, or `undefined` if no grace period applies. If one of the fields is
   // missing, that kind of data must be retained without limit.
-  const earlier = document && dataOwnersOf(host).findEarlierLimits([`history/${name}`], database ? 'database' : 'disk');
-  if (earlier === undefined) return settings;
-  const longer = (field: keyof HistoryRetention): number => Math.max(settings[field], earlier[field] ?? Infinity);
+  const earlierRetention =
+    document && dataOwnersOf(host).findLimitsDuringGrace([`history/${name}`], database ? 'database' : 'disk');
+  if (earlierRetention === undefined) return settings;
+  const longer = (field: keyof HistoryRetention): number =>
+    Math.max(settings[field], earlierRetention[field] ?? Infinity);
   return { keepMs: longer('keepMs'), keepSummariesMs: longer('keepSummariesMs') };
 }

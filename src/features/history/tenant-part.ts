@@ -5,14 +5,14 @@ import { searchStreams } from '../../state/streams/api/search-streams.js';
 import { readStreamName } from './embedded/partitions.js';
 
 /**
- * The history's implementation of the extension point `tenantParts`, which calls this function by the name `extend`.
+ * The history's implementation of the extension point `tenantParts`.
  * Through that point, each feature reports the data that it stores for tenants.
  *
  * The returned function lists the streams in which the histories of tenants are stored. A tenant's readings can be
  * nowhere else: a tenant cannot configure an external database, and the histories of the cluster's operator do not
  * record a tenant's products.
  */
-export function extend(host: FeatureHost): TenantPart {
+export function createExtension(host: FeatureHost): TenantPart {
   return (search) => searchStreams(host, search, 'streams of histories', tenantOf);
 }
 

@@ -104,10 +104,10 @@ export const historyContract = contractOf(
  * is none.
  */
 function onCapableNodes<W extends Wire>(wire: W): W {
-  const findAble: Wire['findAble'] = async (_input, instances) => {
+  const findCapableNodes: Wire['findSupportingNodes'] = async (_input, instances) => {
     const capable = findCapable(await instances(), byMethod(wire.name));
     if (capable.length > 0) return capable;
     throw new ClusterError('incompatible', 'no node can correct a history: upgrade the nodes first', { ran: false });
   };
-  return { ...wire, findAble };
+  return { ...wire, findSupportingNodes: findCapableNodes };
 }

@@ -57,7 +57,7 @@ const runMsMin = 300_000;
 const traceHeader = /^(?:traceparent|tracestate|b3|x-b3-.*|uber-trace-id|x-amzn-trace-id|sentry-trace)$/i;
 const codec = createMsgpackCodec({ codeGeneration: false, compiledShapes: false });
 
-const refusals = {
+const replayErrors = {
   reused: [
     'invalid-value',
     'this idempotency key was used with another input, meta or header; give each operation its own key, or the service a keyScope',
@@ -226,7 +226,7 @@ export class StoredResponses {
       const error = readErrorBody({ data: textToBytes(text), node: this.#deps.node, ran: true, code: 'remote' });
       throw kind === 'declared' ? error : markReplayed(error);
     }
-    const [code, message] = refusals[kind];
+    const [code, message] = replayErrors[kind];
     throw new ClusterError(code, message, { details: { idempotency: kind } });
   }
 

@@ -69,7 +69,7 @@ type Outcome = RunRecord | EndedRecord;
  * One attempt of a run. `JobWorker` creates it for each claim, and it runs in two phases:
  * 1. `#execute` calls the handler, and returns the next record of the run: done, failed, or waiting for another
  *    attempt.
- * 2. `#store` writes that record by compare-and-set on the claim's token, and retries while the registry session is
+ * 2. `#storeOutcome` writes that record by compare-and-set on the claim's token, and retries while the registry session is
  *    valid.
  *
  * The attempt *holds* the run until it is aborted, the session becomes invalid, or phase 2 begins. Whatever a handler
@@ -115,7 +115,7 @@ export class JobAttempt {
     this.#record = headToRun(claim.head);
     this.ended = (shouldRun ? this.#execute() : Promise.resolve(this.#unattemptedRecord))
       .finally(onAbort(claim.session.lost, (reason) => this.abort(reason)))
-      .then((outcome) => this.#store(outcome));
+      .then((outcome) => this.#storeOutcome(outcome));
   }
 
   abort(reason: ClusterError): void {
@@ -146,24 +146,24 @@ export class JobAttempt {
     const endIsolation = this.#beginIsolation(losses);
     const timeout = this.#startTimeout();
     // `runOutside` keeps the handler from inheriting the async context of whatever triggered the claim.
-    const work = Promise.allSettled([runOutside(() => this.#callHandler())]);
-    await Promise.allSettled([unlessAborted(work, this.#abort.signal)]);
+    const handlerSettled = Promise.allSettled([runOutside(() => this.#callHandler())]);
+    await Promise.allSettled([unlessAborted(handlerSettled, this.#abort.signal)]);
     timeout?.cancel();
     const isHeld = this.#isHeld;
-    if (!isHeld) await endsInTime(clock, abortGraceMs, work);
+    if (!isHeld) await endsInTime(clock, abortGraceMs, handlerSettled);
     endIsolation?.();
     if (timeout !== undefined && this.#abort.signal.reason === timeout.error) return this.#failAttempt(timeout.error);
     if (!isHeld) {
       this.#countAttempt('aborted');
       return this.#abandonedRecord ?? this.#toWaitingRecord({ handovers: this.#record.handovers + 1 });
     }
-    const [outcome] = await work;
-    this.#completion = outcome.status;
-    if (outcome.status === 'fulfilled') return this.#succeed(outcome.value);
+    const [handlerResult] = await handlerSettled;
+    this.#completion = handlerResult.status;
+    if (handlerResult.status === 'fulfilled') return this.#succeed(handlerResult.value);
     // If the schema has rejected the input, no handler has run, and the run is put back for later. That counts as a
     // handover, so the number of handovers limits how often it happens.
     const canDeferInput = !this.#isInputAccepted && this.#record.handovers < rejectedInputRetry.countMax;
-    return canDeferInput ? this.#deferRejectedInput(outcome.reason) : this.#failAttempt(outcome.reason);
+    return canDeferInput ? this.#deferRejectedInput(handlerResult.reason) : this.#failAttempt(handlerResult.reason);
   }
 
   /**
@@ -171,7 +171,7 @@ export class JobAttempt {
    * Returns the function that ends the isolation, or `undefined` if the run needs none.
    */
   #beginIsolation(losses: number): (() => void) | undefined {
-    const { settings, probation, name: job, logger } = this.#job;
+    const { settings, isolation: probation, name: job, logger } = this.#job;
     const durationMs = isolationMs(losses, settings.takeoversMax);
     if (durationMs === 0) return undefined;
     const text = 'a run may have crashed its workers, so it is tried alone: its worker begins no other run meanwhile';
@@ -203,11 +203,11 @@ export class JobAttempt {
   /** Decodes and validates the input, and calls the handler. */
   async #callHandler(): Promise<unknown> {
     // The input is stored as JSON. If JSON would change it, such as a `Date`, the record also has it as MessagePack.
-    const { id, input: stored, packed, attempt } = this.#record;
+    const { id, input: inputAsJson, packed: inputAsMsgpack, attempt } = this.#record;
     const { name, input: schema, contexts, clock, settings } = this.#job;
     const deadlineAt = clock.now() + (settings.timeoutMs ?? Infinity);
     // The handler gets a copy, so that the next attempt has the original even if this one changes its input.
-    const copy = readJobValue(stored, packed);
+    const copy = readJobValue(inputAsJson, inputAsMsgpack);
     // Await even without a schema, so that the handler never runs inside the constructor. The handler might stop the
     // job, and the worker can only wait for this attempt once the constructor has returned it.
     const input = await (schema === undefined ? copy : checkValue(schema, copy, `the input of ${name}`));
@@ -237,15 +237,19 @@ export class JobAttempt {
     if (contexts === undefined) return this.#job.handler(run, controls);
     // Run the handler in an async context with the headers of the `start` call, so that its own calls inherit them and
     // the attempt's deadline.
-    const limit = { signal: run.signal, remainingMs: () => Math.max(0, deadlineAt - clock.now()), isHandled: false };
+    const inheritedDeadline = {
+      signal: run.signal,
+      remainingMs: () => Math.max(0, deadlineAt - clock.now()),
+      isHandled: false,
+    };
     const headers = toStringMap(this.#record.headers);
     try {
-      return await contexts.handle({ kind: 'job', name, key: id, input, headers, limit }, () =>
+      return await contexts.handle({ kind: 'job', name, key: id, input, headers, limit: inheritedDeadline }, () =>
         this.#job.handler(run, controls),
       );
     } finally {
       // Timers and sockets that the handler has created keep its context. Release them from the attempt's deadline.
-      limit.isHandled = true;
+      inheritedDeadline.isHandled = true;
     }
   }
 
@@ -325,7 +329,7 @@ export class JobAttempt {
   }
 
   /** Stores the outcome, and resolves with whether a result or error of the handler was stored. */
-  async #store(outcome: Outcome): Promise<boolean> {
+  async #storeOutcome(outcome: Outcome): Promise<boolean> {
     const { session, settle, head } = this.#claim;
     const { clock, calls, store, warnings, name } = this.#job;
     this.#hasOutcome = true;

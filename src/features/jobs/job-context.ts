@@ -3,7 +3,7 @@ import type { ActiveJobRun, ProxyRun } from './api.js';
 import type { JobContract } from './define-job.js';
 import type { JobPaths } from './job-records.js';
 import type { JobSettings } from './job-settings.js';
-import type { Probation } from './machine/probation.js';
+import type { RunIsolation } from './machine/probation.js';
 import type { JobStore } from './job-store.js';
 import type { JobsDeps } from './job-deps.js';
 
@@ -14,7 +14,7 @@ import type { JobsDeps } from './job-deps.js';
  */
 export interface JobContext extends JobsDeps, JobContract {
   /** Shared by all jobs of the node. It stops new runs while a run that may have crashed its workers is tried alone. */
-  readonly probation: Probation;
+  readonly isolation: RunIsolation;
   /** Logs the warning that the outcome of an attempt was dropped. */
   readonly warnings: WarningLog;
   readonly paths: JobPaths;

@@ -18,7 +18,7 @@ export interface JobSettings extends Required<
 
 /** Validates the options of a job. Throws `invalid-options`. */
 export function resolveJobSettings(options: JobOptions, nowMs: number): JobSettings {
-  const { at, timeZone, retry, retries, retryMs, ...settings } = read(jobFields, options, { of: 'a job' });
+  const { at, timeZone, retry, retries, retryMs, ...settings } = read(jobFields, options, { ownerName: 'a job' });
   if (retry !== undefined && (retries ?? retryMs) !== undefined) {
     throw new ClusterError('invalid-options', 'option retry: give it without retries and retryMs');
   }

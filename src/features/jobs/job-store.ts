@@ -33,7 +33,7 @@ export class JobStore {
   readonly name: string;
   readonly paths: JobPaths;
   /** The runs as keys of the registry, before a move. */
-  readonly keys: RegistryRuns;
+  readonly registryRuns: RegistryRuns;
   /** The runs in the stream, after a move. */
   readonly stream: StreamRuns;
   readonly cleaner: EndedCleaner;
@@ -53,10 +53,10 @@ export class JobStore {
   constructor(name: string, deps: JobsDeps) {
     this.name = name;
     this.#deps = deps;
-    this.keys = new RegistryRuns(name, deps.registry);
-    this.paths = this.keys.paths;
+    this.registryRuns = new RegistryRuns(name, deps.registry);
+    this.paths = this.registryRuns.paths;
     this.stream = new StreamRuns(name, deps);
-    this.cleaner = new EndedCleaner(name, this.keys, deps);
+    this.cleaner = new EndedCleaner(name, this.registryRuns, deps);
     this.#movedMarker$ = deps.registry.watch(this.paths.moved).pipe(share());
   }
 
@@ -76,7 +76,7 @@ export class JobStore {
       if (!this.#isMoved) {
         this.#starts += runs.length;
         if (this.#starts >= startsBeforeMove) this.stream.requestMove();
-        if (await this.keys.add(runs, added, this.#deps.clock.now())) return added;
+        if (await this.registryRuns.add(runs, added, this.#deps.clock.now())) return added;
         this.noteMoved();
       }
       await this.stream.add(
@@ -95,7 +95,7 @@ export class JobStore {
    * `beforeStream` runs before a change is sent to the stream.
    */
   async change(change: RunChange, beforeStream?: () => Promise<unknown>): Promise<boolean> {
-    if (!this.#isMoved && (await this.keys.change(change))) {
+    if (!this.#isMoved && (await this.registryRuns.change(change))) {
       const { key, record } = change;
       if (isEndedRecord(record)) this.cleaner.noteEnded(this.paths.ended(key).length + recordToText(record).length);
       return true;
@@ -182,12 +182,12 @@ export class JobStore {
    */
   async #query<T>(query: (runs: RegistryRuns | StreamRuns) => Promise<T>): Promise<T> {
     if (this.#isMoved) return query(this.stream);
-    const result = await query(this.keys);
+    const result = await query(this.registryRuns);
     return (await this.#checkMoved()) ? query(this.stream) : result;
   }
 
   async #checkMoved(): Promise<boolean> {
-    if (!this.#isMoved && (await this.keys.isMoved())) this.noteMoved();
+    if (!this.#isMoved && (await this.registryRuns.isMoved())) this.noteMoved();
     return this.#isMoved;
   }
 }

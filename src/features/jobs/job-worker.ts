@@ -64,7 +64,7 @@ export class JobWorker {
   /** Measures how long the oldest run has been waiting. */
   readonly #age = new WaitingAge();
   /** The claims from the job's stream in the current session. Undefined until the runs have moved. */
-  #stream: StreamClaims | undefined;
+  #streamClaims: StreamClaims | undefined;
   /** When the watch last delivered an event. */
   #changedAtMs = 0;
   #watch: Subscription | undefined;
@@ -170,8 +170,8 @@ export class JobWorker {
     return tickMs;
   }
 
-  async #commit({ isAlone, ...commit }: JobCommit): Promise<CommitResult> {
-    const { registry, probation, name } = this.#job;
+  async #commit({ needsIsolation: isAlone, ...commit }: JobCommit): Promise<CommitResult> {
+    const { registry, isolation: probation, name } = this.#job;
     // A run that may crash the process is tried in isolation, so that it takes no other runs with it. Before claiming
     // such a run, stop this node's other jobs from claiming any. This block lasts only until the claim should have
     // arrived. The attempt then replaces it with the full isolation.
@@ -260,12 +260,12 @@ export class JobWorker {
   }
 
   /** Starts the attempt for a claim. If `shouldRun` is false, the attempt only puts the run back. */
-  #startAttempt(grant: ClaimedRun, shouldRun: boolean): JobAttempt {
-    const attempt = new JobAttempt(this.#job, grant, shouldRun && this.#leaving === undefined);
-    this.#activeAttempts.set(attempt, grant.session);
+  #startAttempt(claimedRun: ClaimedRun, shouldRun: boolean): JobAttempt {
+    const attempt = new JobAttempt(this.#job, claimedRun, shouldRun && this.#leaving === undefined);
+    this.#activeAttempts.set(attempt, claimedRun.session);
     void attempt.ended.then(() => {
       this.#activeAttempts.delete(attempt);
-      return this.#stream?.refresh();
+      return this.#streamClaims?.refresh();
     });
     return attempt;
   }
@@ -276,12 +276,12 @@ export class JobWorker {
    */
   #syncStream(session: RegistrySession): void {
     this.#syncClaims();
-    if (this.#stream?.session === session) return this.#stream.refresh();
+    if (this.#streamClaims?.session === session) return this.#streamClaims.refresh();
     const job = this.#job;
-    this.#stream = new StreamClaims(job, session, {
+    this.#streamClaims = new StreamClaims(job, session, {
       begin: (grant, isNeeded) => this.#startAttempt(grant, isNeeded),
       getCapacity: () =>
-        job.probation.job === undefined ? Math.max(0, job.concurrency - this.#registryAttempts.size) : 0,
+        job.isolation.job === undefined ? Math.max(0, job.concurrency - this.#registryAttempts.size) : 0,
     });
   }
 
@@ -337,20 +337,20 @@ export class JobWorker {
    */
   async #withdraw(): Promise<void> {
     const { registry, paths, workerName, clock, store } = this.#job;
-    const streamStopped = this.#stream?.leave();
+    const streamStopped = this.#streamClaims?.leave();
     await this.#activeWork;
     this.#cancelTimer?.();
     const hasSession = (): boolean => this.#session?.isValid === true;
-    const plan = {
+    const retryPolicy = {
       budget: 'jobs',
       pause: tickMs,
       isWanted: hasSession,
       onRetry: (error: unknown) => this.#warn(error),
     };
-    await retryWhile(clock, plan, async () => {
+    await retryWhile(clock, retryPolicy, async () => {
       await registry.delete(paths.node(workerName));
       // Put back the runs that this node has just claimed, without calling the handler.
-      this.#startOwnClaims(await store.keys.readBoard());
+      this.#startOwnClaims(await store.registryRuns.readBoard());
     });
     await streamStopped;
     // Wait for each attempt only while its session lasts. An attempt can keep trying to store its result for minutes

@@ -39,7 +39,7 @@ import type { QueueLeaders } from './stream/queue-leaders.js';
 import { resolveJobSettings } from './job-settings.js';
 import { JobWorker } from './job-worker.js';
 import { listFields, priorityMax, timeFields, waitFields } from './options.js';
-import { Probation } from './machine/probation.js';
+import { RunIsolation } from './machine/probation.js';
 import { toReceived } from '../../io/codec/data-codec.js';
 import { toJobValue } from './job-values.js';
 
@@ -62,7 +62,7 @@ type Job = string | JobContract;
  * - As a client, it starts, reads, cancels and retries runs through a `JobStore`. This needs no definition. Each change
  *   is a compare-and-set on one run.
  * - As a worker, it has a `JobWorker` for each definition. A proxy is a definition whose runs another process executes.
- *   All others share one `Probation`, which stops new runs while a run that may kill the process is tried alone.
+ *   All others share one `RunIsolation`, which stops new runs while a run that may kill the process is tried alone.
  * - As the leader of a job's stream, it serves the other nodes through `leaders`.
  *
  * Shutdown has three stages: `drain` stops claiming runs, `stop` also aborts the handlers that outlast `drainMs`, and
@@ -73,7 +73,7 @@ export class NodeJobs implements Jobs {
   readonly #deps: JobsDeps;
   /** The workers by `<worker name>/<job>`. A stopped worker stays until its registry keys are gone. */
   readonly #workers = new Map<string, JobWorker>();
-  readonly #runIsolation: Probation;
+  readonly #runIsolation: RunIsolation;
   readonly #warnings: WarningLog;
   readonly #stores = new BoundedMap<string, JobStore>(storesMax);
   readonly #removeLags: () => void;
@@ -83,14 +83,14 @@ export class NodeJobs implements Jobs {
   constructor(deps: JobsDeps, leaders: QueueLeaders, lags: Lags) {
     this.leaders = leaders;
     this.#deps = deps;
-    this.#runIsolation = new Probation(deps.clock);
+    this.#runIsolation = new RunIsolation(deps.clock);
     this.#warnings = new WarningLog(deps.clock, deps.logger);
     this.#removeLags = lags.add(() => [leaders, ...this.#workers.values()].flatMap((source) => source.findLags()));
   }
 
   async define(job: Job, options: JobOptions, handler: (run: ActiveJobRun) => unknown): Promise<DefinedJob> {
     checkFunction('the handler of a job', handler);
-    const workerFields = { workerName: this.#deps.nodeName, probation: this.#runIsolation };
+    const workerFields = { workerName: this.#deps.nodeName, isolation: this.#runIsolation };
     const worker = this.#addWorker(job, options, { ...workerFields, handler: (run) => handler(run) });
     return { stop: () => worker.stop() };
   }
@@ -104,7 +104,7 @@ export class NodeJobs implements Jobs {
     const worker = this.#addWorker(name, options, {
       workerName: `${this.#deps.nodeName} #${this.#proxyCount}`,
       // A proxy's runs cannot kill this process, so its isolations do not affect the node's other jobs.
-      probation: new Probation(this.#deps.clock),
+      isolation: new RunIsolation(this.#deps.clock),
       handler: (run, controls) => handler(Object.assign(run, controls)),
     });
     return { stop: () => worker.stop(), setConcurrency: (concurrency) => worker.setConcurrency(concurrency) };
@@ -161,7 +161,7 @@ export class NodeJobs implements Jobs {
     options?: JobListOptions,
   ): Promise<JobPage<Input, Result>>;
   async list(job: Job, options: JobListOptions = {}): Promise<JobPage> {
-    const { state, after: cursor = '', limit } = readOptions(listFields, options, { of: 'list' });
+    const { state, after: cursor = '', limit } = readOptions(listFields, options, { ownerName: 'list' });
     if (!isCursor(cursor)) throw optionError('after', 'give the cursor with which an earlier list has ended', cursor);
     // One extra run shows whether there is another page.
     const heads = await this.#storeOf(job).list({ state, after: cursor, count: countRows(limit) + 1 });
@@ -232,7 +232,7 @@ export class NodeJobs implements Jobs {
   async wait(job: Job, id: string, options: JobWaitOptions = {}): Promise<JobStatus> {
     const { clock } = this.#deps;
     const [store, key] = [this.#storeOf(job), keyOf(id)];
-    const { waitMs, signal } = readOptions(waitFields, options, { of: 'wait' });
+    const { waitMs, signal } = readOptions(waitFields, options, { ownerName: 'wait' });
     const abort = new AbortController();
     const timeoutMessage = `the run ${id} of ${store.name} has not ended within ${waitMs} ms: ask for its status`;
     const cancelTimer = clock.setTimer(after(clock.now(), waitMs), () =>
@@ -264,7 +264,7 @@ export class NodeJobs implements Jobs {
 
   /** When a run is due, or `undefined` if it may begin now. */
   #findDueAtMs(time: JobTime, of: string): number | undefined {
-    const { delayMs, at } = readOptions(timeFields, time, { of });
+    const { delayMs, at } = readOptions(timeFields, time, { ownerName: of });
     if (delayMs !== undefined && at !== undefined) {
       throw new ClusterError('invalid-options', 'give delay or at, not both');
     }
@@ -292,7 +292,7 @@ export class NodeJobs implements Jobs {
   #addWorker(
     job: Job,
     options: JobOptions,
-    workerFields: Pick<JobContext, 'workerName' | 'probation' | 'handler'>,
+    workerFields: Pick<JobContext, 'workerName' | 'isolation' | 'handler'>,
   ): JobWorker {
     const contract = toContract(job);
     const settings = resolveJobSettings(options, this.#deps.clock.wallMs());

@@ -83,26 +83,28 @@ export const operations = [
       limit: flag('--limit <N>', 'maximum number of runs; 100 by default', positiveInteger),
       after: flag('--after <CURSOR>', 'continue where an earlier list ended'),
     }),
-    run: async (work, { name: job, limit = 100, after: first = '', ...filter }) => {
+    run: async (runtime, { name: job, limit = 100, after: firstCursor = '', ...filter }) => {
       if (job === undefined) {
         if (filter.state !== undefined) throw new ClusterError('invalid-options', '--state needs the name of a job');
-        const jobs = await work.call(wires.jobs, { partial: true });
-        for (const one of jobs) work.print(one.error === undefined ? one : { ...one, runs: undefined }, jobToLine(one));
+        const jobs = await runtime.call(wires.jobs, { partial: true });
+        for (const one of jobs) {
+          runtime.print(one.error === undefined ? one : { ...one, runs: undefined }, jobToLine(one));
+        }
         checkCounted(jobs);
-        return jobs.length === 0 ? work.hint('there is no job; see node.jobs.define') : undefined;
+        return jobs.length === 0 ? runtime.hint('there is no job; see node.jobs.define') : undefined;
       }
       let remaining = limit;
-      let after: string | undefined = first;
+      let after: string | undefined = firstCursor;
       while (after !== undefined && remaining > 0) {
-        const found: JobPage = await work.call(wires.runs, { name: job, ...filter, after, limit: remaining });
-        for (const one of found.runs) work.print(one, runToLine(one));
+        const found: JobPage = await runtime.call(wires.runs, { name: job, ...filter, after, limit: remaining });
+        for (const one of found.runs) runtime.print(one, runToLine(one));
         remaining -= found.runs.length;
         after = found.next;
       }
       if (after !== undefined) {
-        work.terminal.note(`there are more runs: raise --limit, or add --after ${quoteCursor(after)}`);
+        runtime.terminal.note(`there are more runs: raise --limit, or add --after ${quoteCursor(after)}`);
       }
-      return remaining === limit ? work.hint('no run matches') : undefined;
+      return remaining === limit ? runtime.hint('no run matches') : undefined;
     },
   }),
   defineOperation({
@@ -120,7 +122,7 @@ export const operations = [
     input: fields({ name, ...newRun }),
     namedRight: ['start', 'name'],
     wire: wires.start,
-    send: withTime,
+    toMethodInput: withTime,
     http: 'POST /api/jobs/start',
     cli: {
       usage: 'job start <name> <id> [input]',
@@ -139,7 +141,7 @@ export const operations = [
     }),
     namedRight: ['start', 'name'],
     wire: wires.startMany,
-    send: (input) => ({ name: input.name, runs: input.runs.map(withTime) }),
+    toMethodInput: (input) => ({ name: input.name, runs: input.runs.map(withTime) }),
     http: 'POST /api/jobs/start-many',
   }),
   defineOperation({
@@ -155,7 +157,7 @@ export const operations = [
     summary: 'start a failed or cancelled run again, with the same input',
     input: fields({ ...run, ...time }),
     wire: wires.retry,
-    send: withTime,
+    toMethodInput: withTime,
     http: 'POST /api/jobs/retry',
     cli: { usage: 'job retry <name> <id>', lines: runToLine },
   }),

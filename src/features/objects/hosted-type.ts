@@ -33,7 +33,7 @@ export interface ObjectsDeps {
   readonly defaultSlots?: number | undefined;
   readonly contexts?: NodeContexts | undefined;
   /** Whether calls may carry headers. False while a node of an earlier release may own an object. */
-  readonly takesHeaders?: () => boolean;
+  readonly canSendHeaders?: () => boolean;
 }
 
 /** The name of a type's placement role. */
@@ -57,11 +57,11 @@ export function typeToRole(name: string): string {
 export class HostedType implements TypeContext {
   readonly name: string;
   readonly clock: Clock;
-  readonly wire: ObjectWire;
+  readonly codec: ObjectWire;
   readonly contexts: NodeContexts | undefined;
   readonly role: PlacedRole;
-  readonly timers: Alarms;
-  readonly reminders: Alarms;
+  readonly timerAlarms: Alarms;
+  readonly reminderAlarms: Alarms;
   /** Enforces `methodMsMax` for asynchronous methods. */
   readonly deadlines: TimerWheel;
   readonly methodMsMax: number;
@@ -88,7 +88,7 @@ export class HostedType implements TypeContext {
     const { idleMs, methodMsMax } = readTimes(definition);
     this.name = name;
     this.clock = clock;
-    this.wire = wire;
+    this.codec = wire;
     this.contexts = contexts;
     this.methodMsMax = methodMsMax;
     this.#idleMs = idleMs;
@@ -99,8 +99,8 @@ export class HostedType implements TypeContext {
     this.#addMethods(methods, false, schemas);
     this.#addMethods(reads, true, schemas);
     this.deadlines = new TimerWheel(clock);
-    this.timers = new Alarms({ clock, nowMs: () => clock.now(), fire: (key) => this.#fireAlarm(key, 'timer') });
-    this.reminders = new Alarms({
+    this.timerAlarms = new Alarms({ clock, nowMs: () => clock.now(), fire: (key) => this.#fireAlarm(key, 'timer') });
+    this.reminderAlarms = new Alarms({
       // In a simulation, `background` is a clock whose long timers do not prevent it from skipping time.
       clock: clock.background ?? clock,
       nowMs: () => dueNowMs(clock),
@@ -132,22 +132,22 @@ export class HostedType implements TypeContext {
       this.method(method);
       return method;
     }
-    for (const [name, { given }] of this.#methods) if (given === method) return name;
+    for (const [name, { original: given }] of this.#methods) if (given === method) return name;
     throw optionError('method', `give a method of the object type ${this.name}, or its name`, method);
   }
 
   load(key: string): ObjectRecord {
     const record = this.role.read(key);
-    if (record !== undefined) return this.wire.readRecord(record);
+    if (record !== undefined) return this.codec.readRecord(record);
     try {
-      return { state: this.wire.readValue(this.#createState(key)), reminders: noScheduledCalls };
+      return { state: this.codec.readValue(this.#createState(key)), reminders: noScheduledCalls };
     } catch (error) {
       this.reportBug('state', key, error);
       throw error;
     }
   }
 
-  report(text: string, key: string, error: unknown): void {
+  logError(text: string, key: string, error: unknown): void {
     this.#log.warn(text, { type: this.name, key, error });
   }
 
@@ -166,12 +166,12 @@ export class HostedType implements TypeContext {
       const methodSchemas = schemas[name];
       const run =
         methodSchemas === undefined ? method.bind(methods) : withSchemas(method.bind(methods), name, methodSchemas);
-      this.#methods.set(name, { isRead, given: method, run });
+      this.#methods.set(name, { isRead, original: method, run });
     }
   }
 
   #handle({ slot, key, body, remainingMs }: OwnedCall): CallResult | Promise<CallResult> {
-    const call = this.wire.readCall(body);
+    const call = this.codec.readCall(body);
     // `method` throws for an unknown method. During a deploy, such a call may be resent to a node that has the method.
     // Fail it before it is queued, so that the caller learns of it immediately, and its later calls cannot overtake the
     // resent one.
@@ -208,7 +208,7 @@ export class HostedType implements TypeContext {
   #scheduleReminders(slot: number): void {
     for (const [key, record] of this.role.records(slot)) {
       const atMs = findReminderTime(record);
-      if (atMs !== undefined) this.reminders.set(slot, key, atMs);
+      if (atMs !== undefined) this.reminderAlarms.set(slot, key, atMs);
     }
   }
 
@@ -218,8 +218,8 @@ export class HostedType implements TypeContext {
       this.loadedCount -= 1;
     }
     this.#loaded.delete(slot);
-    this.timers.clearSlot(slot);
-    this.reminders.clearSlot(slot);
+    this.timerAlarms.clearSlot(slot);
+    this.reminderAlarms.clearSlot(slot);
     if (this.loadedCount > 0) return;
     this.#cancelSweep?.();
     this.#cancelSweep = undefined;
@@ -230,13 +230,13 @@ export class HostedType implements TypeContext {
    * handover of the slot waits for it.
    */
   async #fireAlarm(key: string, kind: 'timer' | 'reminder'): Promise<boolean> {
-    const body = this.wire.writeCall(callKinds[kind], '', undefined);
+    const body = this.codec.writeCall(callKinds[kind], '', undefined);
     try {
       await this.#placement.call({ role: this.role.name, key, body, timeoutMs: 2 * this.methodMsMax });
       return true;
     } catch (error) {
       // If the object has moved, its reminders run on the next owner.
-      if (this.role.owns(key)) this.report(`a ${kind} failed`, key, error);
+      if (this.role.owns(key)) this.logError(`a ${kind} failed`, key, error);
       return false;
     }
   }
@@ -265,5 +265,5 @@ function withSchemas(
     );
     return isSchema(output) ? checkValue(output, result, `the result of ${name}`) : result;
   };
-  return (object, rawInput) => (object.isPlanned ? run(object, rawInput) : runChecked(object, rawInput));
+  return (object, rawInput) => (object.isScheduled ? run(object, rawInput) : runChecked(object, rawInput));
 }

@@ -83,18 +83,18 @@ export class LoadedObject implements RunOwner, ObjectRecord {
   release(): void {
     this.#abandon?.();
     for (const { reject } of this.#queue?.splice(0) ?? []) {
-      reject(new ClusterError('unavailable', `${this.#title} has moved`, { ran: false }));
+      reject(new ClusterError('unavailable', `${this.#label} has moved`, { ran: false }));
     }
   }
 
-  get #title(): string {
+  get #label(): string {
     return `${this.type.name} ${this.key}`;
   }
 
   #enqueue(queue: QueuedCall[], call: ObjectCall, remainingMs: number, caller?: AsyncContext): Promise<CallResult> {
     if (queue.length >= queueMax) {
       this.type.counts.refused += 1;
-      throw new ClusterError('overloaded', `${queueMax} calls wait for ${this.#title} already`, { ran: false });
+      throw new ClusterError('overloaded', `${queueMax} calls wait for ${this.#label} already`, { ran: false });
     }
     const deadlineAt = after(this.type.clock.now(), remainingMs);
     return new Promise((resolve, reject) => void queue.push({ call, caller, deadlineAt, resolve, reject }));
@@ -121,7 +121,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     if (next === undefined) this.#queue = this.lastCall = undefined;
     else if (this.type.clock.now() >= next.deadlineAt) {
       this.type.counts.expired += 1;
-      next.reject(new ClusterError('deadline-exceeded', `${this.#title} was busy with earlier calls`, { ran: false }));
+      next.reject(new ClusterError('deadline-exceeded', `${this.#label} was busy with earlier calls`, { ran: false }));
     } else {
       try {
         next.resolve(this.#run(next.call, next.deadlineAt - this.type.clock.now(), next.caller));
@@ -157,7 +157,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     // The run starts from the list as it will be after a success: without this reminder, or with its next time.
     const run = new MethodRun(this, { state: this.state, reminders: afterRun(this.reminders, due, nowMs) });
     run.reminder = due;
-    run.isPlanned = true;
+    run.isScheduled = true;
     return this.#invoke(run, this.#toCall(callKinds.reminder, due), Infinity);
   }
 
@@ -167,7 +167,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     if (due === undefined || due.atMs > now) return { answer: emptyBytes };
     this.#setTimers(afterRun(this.timers, due, now));
     const run = new MethodRun(this, this);
-    run.isPlanned = true;
+    run.isScheduled = true;
     return this.#invoke(run, this.#toCall(callKinds.timer, due), Infinity);
   }
 
@@ -175,7 +175,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     return {
       kind,
       name: method,
-      input: this.type.wire.readValue(input),
+      input: this.type.codec.readValue(input),
       headers: withMeta(undefined, meta) ?? emptyStringMap,
     };
   }
@@ -250,7 +250,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       };
       const fail = (error: unknown): void => finish(() => this.#undo(run, error));
       const onDeadline = (): void => {
-        const message = `${name} of ${this.#title} ran longer than methodMax, ${methodMsMax} ms`;
+        const message = `${name} of ${this.#label} ran longer than methodMax, ${methodMsMax} ms`;
         const timeoutError = new ClusterError('deadline-exceeded', message);
         fail(timeoutError);
         run.abort?.abort(timeoutError);
@@ -264,7 +264,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
       };
       deadlines.set(deadline, after(clock.now(), methodMsMax));
       this.#abandon = () => {
-        const moved = new ClusterError('link-lost', `${this.#title} got another owner while ${name} ran`);
+        const moved = new ClusterError('link-lost', `${this.#label} got another owner while ${name} ran`);
         finish(() => {
           throw moved;
         });
@@ -281,23 +281,26 @@ export class LoadedObject implements RunOwner, ObjectRecord {
   }
 
   #commit(run: MethodRun, output: unknown): CallResult {
-    const { wire } = this.type;
+    const { codec: wire } = this.type;
     run.isOver = true;
     try {
       const response = run.reminder === undefined ? wire.writeValue(output) : emptyBytes;
       if (run.isRead && run.reminder === undefined) return { answer: response };
       const conversions = countConversions();
       // No record means that the object is deleted.
-      const value = run.isDeleted ? undefined : wire.writeRecord(run);
-      if (value !== undefined) run.checkCapacity(value);
+      const encodedRecord = run.isDeleted ? undefined : wire.writeRecord(run);
+      if (encodedRecord !== undefined) run.checkCapacity(encodedRecord);
       // Encoding converts some values to other types, which `countConversions` counts. If that has happened, decode the
       // record again, so that the next method sees the same types as it would after a move or a restart.
-      this.state = value === undefined || countConversions() === conversions ? run.state : wire.readRecord(value).state;
+      this.state =
+        encodedRecord === undefined || countConversions() === conversions
+          ? run.state
+          : wire.readRecord(encodedRecord).state;
       this.#isDecoded = !run.isDeleted;
       if (run.isDeleted) run.reminders = run.timers = noScheduledCalls;
       if (run.reminders !== this.reminders) this.#setReminders(run.reminders);
       if (run.timers !== this.timers) this.#setTimers(run.timers);
-      return { answer: response, change: { value } };
+      return { answer: response, change: { value: encodedRecord } };
     } catch (error) {
       return this.#undo(run, error);
     }
@@ -310,20 +313,20 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     type.counts.failed += 1;
     this.#isDecoded = false;
     if (run.reminder === undefined) throw toMethodError(error);
-    type.report('a reminder failed and will run again', this.key, error);
+    type.logError('a reminder failed and will run again', this.key, error);
     this.#load();
     this.#setReminders(afterFailure(this.reminders, run.reminder, dueNowMs(type.clock)));
-    return { answer: emptyBytes, change: { value: type.wire.writeRecord(this) } };
+    return { answer: emptyBytes, change: { value: type.codec.writeRecord(this) } };
   }
 
   #setReminders(reminders: readonly ScheduledCall[]): void {
     this.reminders = reminders;
-    this.type.reminders.set(this.slot, this.key, reminders[0]?.atMs);
+    this.type.reminderAlarms.set(this.slot, this.key, reminders[0]?.atMs);
   }
 
   #setTimers(timers: readonly ScheduledCall[]): void {
     this.timers = timers;
-    this.type.timers.set(this.slot, this.key, timers[0]?.atMs);
+    this.type.timerAlarms.set(this.slot, this.key, timers[0]?.atMs);
   }
 }
 

@@ -33,7 +33,7 @@ export function mergeObject(deps: MergeDeps, key: string, sides: readonly Record
   if (losers.length > 0) deps.dropped?.();
   for (const { value } of losers) {
     type.counts.conflict += 1;
-    type.report(
+    type.logError(
       'both halves of a partition changed an object, and one state is dropped: see the option merge',
       key,
       failure,
@@ -50,7 +50,7 @@ function mergeRecords(
   merge: NonNullable<MergeDeps['merge']>,
   sides: readonly RecordSide[],
 ): Uint8Array {
-  const records = sides.map(({ value }) => type.wire.readRecord(value));
+  const records = sides.map(({ value }) => type.codec.readRecord(value));
   const state = records.map((record) => record.state).reduce((newer, older) => merge(newer, older));
   if (state === undefined) throw new ClusterError('invalid-value', 'merge must return the state that stays');
   // Keep the reminders of all sides. For equal names the newest side wins, because it is inserted last.
@@ -58,16 +58,16 @@ function mergeRecords(
     records.toReversed().flatMap(({ reminders }) => reminders.map((one) => [one.name, one] as const)),
   );
   const reminders = [...byName.values()].toSorted((left, right) => left.atMs - right.atMs);
-  const merged = type.wire.writeRecord({ state, reminders }).slice();
+  const merged = type.codec.writeRecord({ state, reminders }).slice();
   type.counts.merged += 1;
   return merged;
 }
 
 function publishConflict({ type, bus }: MergeDeps, key: string, records: readonly Uint8Array[]): void {
   try {
-    const [winner, dropped] = records.map((record) => type.wire.readRecord(record).state);
+    const [winner, dropped] = records.map((record) => type.codec.readRecord(record).state);
     bus.publish(`/objects/${topicSegment(type.name)}/conflict`, { key, kept: winner, dropped });
   } catch (error) {
-    type.report('the dropped state of an object could not be published', key, error);
+    type.logError('the dropped state of an object could not be published', key, error);
   }
 }

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import type { KeyedObject, ObjectSchedule } from './api.js';
 import type { ObjectRecord, ScheduledCall } from './object-wire.js';
-import { planCall, withCall, withoutCall } from './planned-calls.js';
+import { createScheduledCall, withCall, withoutCall } from './planned-calls.js';
 import type { TypeContext } from './type-context.js';
 
 /** The object on which a method runs. */
@@ -32,7 +32,7 @@ export class MethodRun implements KeyedObject<unknown> {
   /** True once the method has ended or was abandoned. The method can then no longer use this object. */
   isOver = false;
   /** True if a timer or a reminder started this run. */
-  isPlanned = false;
+  isScheduled = false;
   /**
    * Aborts the calls that the method has made, if it times out or the object moves. Only set on a node with the option
    * `context` or `middleware`, where those calls inherit a signal.
@@ -66,13 +66,13 @@ export class MethodRun implements KeyedObject<unknown> {
   }
 
   async save(): Promise<void> {
-    const { wire, role, reminders: alarms } = this.#checkWritable();
+    const { codec: wire, role, reminderAlarms } = this.#checkWritable();
     // If a reminder has started this run, `this.reminders` already treats it as done. But the method can still fail
     // after this save, so the stored record must keep the reminder as due.
     const reminders = this.reminder === undefined ? this.reminders : withCall(this.reminders, this.reminder);
     const record = wire.writeRecord({ state: this.state, reminders });
     this.checkCapacity(record);
-    alarms.set(this.#owner.slot, this.key, reminders[0]?.atMs);
+    reminderAlarms.set(this.#owner.slot, this.key, reminders[0]?.atMs);
     await role.write(this.key, record);
   }
 
@@ -110,7 +110,7 @@ export class MethodRun implements KeyedObject<unknown> {
 
   #createScheduledCall(method: unknown, schedule: ObjectSchedule, nowMs: number): ScheduledCall {
     const { type } = this.#owner;
-    const call = planCall(type.nameOf(method), schedule, nowMs, type.wire);
+    const call = createScheduledCall(type.nameOf(method), schedule, nowMs, type.codec);
     // Remember the metadata of the current request, so that the scheduled call runs with it too.
     const meta = type.contexts?.current()?.meta;
     return meta === undefined || Object.keys(meta).length === 0 ? call : { ...call, meta };

@@ -93,7 +93,7 @@ export class NodeObjects {
   }
 
   #addHeaders(call: Uint8Array): Uint8Array {
-    const { wire, contexts, takesHeaders } = this.#deps;
+    const { wire, contexts, canSendHeaders: takesHeaders } = this.#deps;
     const headers = contexts?.findHeaders();
     return headers === undefined || takesHeaders?.() !== true ? call : wire.addHeaders(call, headers);
   }

@@ -176,12 +176,12 @@ export class ObjectWire {
    * called before `#pool.begin`, because a getter in the value may make calls that use the pool too.
    */
   #encode(value: unknown): Uint8Array {
-    return value === undefined || isCount(value) ? emptyBytes : this.#codec.encode(value);
+    return value === undefined || isVarint(value) ? emptyBytes : this.#codec.encode(value);
   }
 
   #finishWithValue(writer: ByteWriter, value: unknown, encoded: Uint8Array): Uint8Array {
-    if (isCount(value)) {
-      writer.u8(countTag);
+    if (isVarint(value)) {
+      writer.u8(varintTag);
       writer.varint(value);
     } else if (value !== undefined) {
       writer.u8(codecTag);
@@ -192,7 +192,7 @@ export class ObjectWire {
 
   #readValue(reader: ByteReader): unknown {
     let value: unknown;
-    if (reader.remaining > 0) value = reader.u8() === countTag ? reader.varint() : this.#codec.decode(reader.rest());
+    if (reader.remaining > 0) value = reader.u8() === varintTag ? reader.varint() : this.#codec.decode(reader.rest());
     if (reader.ok) return value;
     throw new ClusterError('invalid-value', 'the bytes of an object or of its call are malformed');
   }
@@ -222,7 +222,7 @@ function hasMeta({ meta }: ScheduledCall): boolean {
   return meta !== undefined;
 }
 
-function isCount(value: unknown): value is number {
+function isVarint(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && (value > 0 || Object.is(value, 0));
 }
 
@@ -232,7 +232,7 @@ const recordFormat = 1;
 const neverMs = 253_370_764_800_000;
 const recordBytesMax = 4 * 1024 * 1024;
 const codecTag = 0;
-const countTag = 1;
+const varintTag = 1;
 const nameBytesMax = methodLengthMax * 3;
 /** Bytes reserved for the fields that typically precede a value. */
 const spareBytes = 128;

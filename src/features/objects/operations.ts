@@ -21,7 +21,7 @@ const address = { type: required('the type'), key: required('the key of the obje
 
 /**
  * The operations on keyed objects, for the command line and the HTTP API. `wire` is the RPC method of an operation,
- * `right` the permission that it needs, and `answer` its HTTP handler. In a command, `work` is the CLI's connection to
+ * `right` the permission that it needs, and `handleHttp` its HTTP handler. In a command, `work` is the CLI's connection to
  * the cluster.
  */
 export const operations = [
@@ -31,16 +31,16 @@ export const operations = [
     wire: types,
     http: 'GET /api/objects',
     right: ['view', 'objects'],
-    answer: (_input, { node, options }) => callEachNode(node.rpc, types, undefined, options()),
+    handleHttp: (_input, { node, options }) => callEachNode(node.rpc, types, undefined, options()),
     commands: ['objects ls'],
   }),
   defineCommand({
     usage: 'objects ls',
     summary: 'list the types, with their objects and slots on each node',
-    run: async (work) => {
-      const rows = await readRows(work);
-      if (rows.length === 0) work.hint('no node defines a type of objects; see node.objects.define');
-      for (const row of rows) work.print(row, rowToLine(row));
+    run: async (runtime) => {
+      const rows = await readRows(runtime);
+      if (rows.length === 0) runtime.hint('no node defines a type of objects; see node.objects.define');
+      for (const row of rows) runtime.print(row, rowToLine(row));
     },
   }),
   defineOperation({
@@ -49,17 +49,17 @@ export const operations = [
     wire: info,
     http: 'GET /api/objects/{type}',
     right: ['view', 'objects'],
-    answer: (input, { invoke }) => queryOwner((at) => invoke(info, input, at)),
+    handleHttp: (input, { invoke }) => queryOwner((at) => invoke(info, input, at)),
     commands: ['objects info'],
   }),
   defineCommand({
     usage: 'objects info <type> [key]',
     summary: 'show a type, or who owns one object and why',
-    run: async (work, { type, key }) => {
-      const rows = await rowsOfType(work, type);
-      if (key === undefined) return rows.forEach((row) => work.print(row, rowToLine(row)));
-      const found = await queryOwner((at) => work.call(info, { type, key }, { node: rows[0].node, ...at }));
-      return work.print({ type, key, ...found }, objectToLines(found));
+    run: async (runtime, { type, key }) => {
+      const rows = await rowsOfType(runtime, type);
+      if (key === undefined) return rows.forEach((row) => runtime.print(row, rowToLine(row)));
+      const found = await queryOwner((at) => runtime.call(info, { type, key }, { node: rows[0].node, ...at }));
+      return runtime.print({ type, key, ...found }, objectToLines(found));
     },
   }),
   defineOperation({
@@ -75,12 +75,12 @@ export const operations = [
   defineCommand({
     usage: 'objects call <type> <key> <method> [input]',
     summary: 'call a method of an object',
-    run: async (work, { type, key, method, input }) => {
-      const request = { type, key, method, input: work.toValue(input) };
+    run: async (runtime, { type, key, method, input }) => {
+      const request = { type, key, method, input: runtime.toValue(input) };
       // Prefer the node to which the command is connected, if it uses keyed objects.
-      const { name } = work.guest.host;
-      const node = (await work.nodesOf(service)).includes(name) ? name : (await rowsOfType(work, type))[0].node;
-      work.terminal.line(toJson((await work.call(callObject, request, { node })) ?? null));
+      const { name } = runtime.guest.host;
+      const node = (await runtime.nodesOf(service)).includes(name) ? name : (await rowsOfType(runtime, type))[0].node;
+      runtime.terminal.line(toJson((await runtime.call(callObject, request, { node })) ?? null));
     },
   }),
 ];
@@ -108,8 +108,8 @@ async function readRows({ call: query, nodesOf, terminal }: GuestCommandRuntime)
   return (await Promise.all(responses)).flat().toSorted((left, right) => left.type.localeCompare(right.type));
 }
 
-async function rowsOfType(work: GuestCommandRuntime, type: string): Promise<readonly [TypeRow, ...TypeRow[]]> {
-  const [first, ...others] = (await readRows(work)).filter((row) => row.type === type);
+async function rowsOfType(runtime: GuestCommandRuntime, type: string): Promise<readonly [TypeRow, ...TypeRow[]]> {
+  const [first, ...others] = (await readRows(runtime)).filter((row) => row.type === type);
   if (first !== undefined) return [first, ...others];
   throw new ClusterError('not-found', `no node defines the object type ${type}; see scalebus objects ls`);
 }

@@ -11,7 +11,12 @@ import type { ObjectWire, ScheduledCall } from './object-wire.js';
 import { findGivenMs } from '../../config/given-time.js';
 
 /** Validates a schedule, and creates its timer or reminder. Throws `invalid-options` or `invalid-value`. */
-export function planCall(method: string, schedule: ObjectSchedule, nowMs: number, wire: ObjectWire): ScheduledCall {
+export function createScheduledCall(
+  method: string,
+  schedule: ObjectSchedule,
+  nowMs: number,
+  wire: ObjectWire,
+): ScheduledCall {
   checkOptionNames(schedule, scheduleNames, 'a timer or reminder');
   const { name = method } = schedule;
   const everyMs = findGivenMs('every', schedule.every, schedule.everyMs);
@@ -37,8 +42,11 @@ export function planCall(method: string, schedule: ObjectSchedule, nowMs: number
 /** Adds a call, or replaces the one with the same name. Throws `too-large`. */
 export function withCall(calls: readonly ScheduledCall[], call: ScheduledCall): readonly ScheduledCall[] {
   const others = withoutCall(calls, call.name);
-  if (others.length >= plannedMax && others.length === calls.length) {
-    throw new ClusterError('too-large', `an object has at most ${plannedMax} timers and ${plannedMax} reminders`);
+  if (others.length >= scheduledCallsMax && others.length === calls.length) {
+    throw new ClusterError(
+      'too-large',
+      `an object has at most ${scheduledCallsMax} timers and ${scheduledCallsMax} reminders`,
+    );
   }
   return others.toSpliced(others.findLastIndex(({ atMs }) => atMs <= call.atMs) + 1, 0, call);
 }
@@ -71,4 +79,4 @@ export function afterFailure(
 
 const scheduleNames = new Set(['after', 'every', 'afterMs', 'everyMs', 'input', 'name']);
 const centuryMs = 100 * 365 * 86_400_000;
-const plannedMax = 1000;
+const scheduledCallsMax = 1000;

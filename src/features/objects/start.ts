@@ -43,7 +43,7 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
       logger,
       wire,
       contexts,
-      takesHeaders,
+      canSendHeaders: takesHeaders,
       hasReplication: replicationFactorOf(host) !== undefined,
       defaultSlots: host.environment.objectSlots,
     },
@@ -84,7 +84,7 @@ function describeObject(objects: NodeObjects, address: ObjectAddress): ObjectInf
   const type = objects.types.get(address.type);
   const record = type?.role.owns(address.key) === true ? type.role.read(address.key) : undefined;
   if (type === undefined || record === undefined) return placed;
-  const reminders = type.wire
+  const reminders = type.codec
     .readRecord(record)
     .reminders.map(({ name, atMs, failures }) => ({ name, atMs, failures }));
   return { ...placed, stored: { bytes: record.length, reminders } };

@@ -10,11 +10,11 @@ import type { ObjectRecord, ObjectWire } from './object-wire.js';
 export interface ObjectMethod {
   readonly isRead: boolean;
   /** The original function, by which a timer or reminder can identify the method. */
-  readonly given: unknown;
+  readonly original: unknown;
   /**
-   * Calls the method. `isPlanned` is true if a timer or a reminder has made the call, which then bypasses the schemas.
+   * Calls the method. `isScheduled` is true if a timer or a reminder has made the call, which then bypasses the schemas.
    */
-  readonly run: (object: KeyedObject<unknown> & { readonly isPlanned: boolean }, input: unknown) => unknown;
+  readonly run: (object: KeyedObject<unknown> & { readonly isScheduled: boolean }, input: unknown) => unknown;
 }
 
 /** Counts of the events of a type on this node since it was defined. */
@@ -25,15 +25,15 @@ export interface TypeContext {
   readonly name: string;
   readonly clock: Clock;
   /** Encodes and decodes calls and stored records. */
-  readonly wire: ObjectWire;
+  readonly codec: ObjectWire;
   /** Carries deadlines and metadata from a caller to the method. Undefined on a node without call contexts. */
   readonly contexts: NodeContexts | undefined;
   /** The type's access to placement, the layer that assigns keys to nodes and stores their records. */
   readonly role: PlacedRole;
   /** Wakes each object when its next timer is due. */
-  readonly timers: Alarms;
+  readonly timerAlarms: Alarms;
   /** Wakes each object when its next reminder, a stored timer, is due. */
-  readonly reminders: Alarms;
+  readonly reminderAlarms: Alarms;
   /** Enforces `methodMsMax` for asynchronous methods. */
   readonly deadlines: TimerWheel;
   readonly methodMsMax: number;
@@ -45,7 +45,7 @@ export interface TypeContext {
   /** Decodes the stored record of an object, or creates that of a new one. */
   load(key: string): ObjectRecord;
   /** Logs an error that no caller receives. */
-  report(message: string, key: string, error: unknown): void;
+  logError(message: string, key: string, error: unknown): void;
   /** Logs the stack of an error that user code has thrown, if it indicates a bug. */
   reportBug(method: string, key: string, error: unknown): void;
 }

@@ -27,7 +27,7 @@ import { findLostSlots } from '../../state/placement/api/lost-slots.js';
 import { perNode } from '../../host/host-of.js';
 
 /** The nodes that are declared lost. Only a node with a data directory tracks them. */
-const lossesOf = perNode('lost nodes for backups', (): { names: ReadonlySet<string> } => ({ names: new Set() }));
+const lostNodesOf = perNode('lost nodes for backups', (): { names: ReadonlySet<string> } => ({ names: new Set() }));
 
 /**
  * Reports which data waits for a node that is down. With `yes`, it also declares the node permanently lost, and the
@@ -48,22 +48,22 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
   const stoppedStreams = (await findStrictStreams(registryClient, node))
     .filter((name) => host.find(streams)?.directory.find(name)?.present !== true)
     .map((name) => describeRecords(name, node));
-  const losses = [
+  const lostData = [
     ...new Set([...answers.flatMap(({ answer }) => answer), ...stoppedStreams].toSorted()),
     ...lostSlots.map(
       ({ role, slots }) => `${slots.length} slots of ${describeRole(role)}, which have no other replica`,
     ),
   ];
   const unresponsive = missing.map((one) => one.node);
-  if (!yes) return { node, isLost: false, givesUp: losses, unasked: unresponsive };
+  if (!yes) return { node, isLost: false, givesUp: lostData, unasked: unresponsive };
   refuseMember(host, node);
   await registryClient.put(lostNodePath(node), JSON.stringify({ atMs: host.parts.clock.wallMs() }));
-  host.parts.logger.warn('a node was declared lost for good', { node, givesUp: losses });
-  return { node, isLost: true, givesUp: losses, unasked: unresponsive };
+  host.parts.logger.warn('a node was declared lost for good', { node, givesUp: lostData });
+  return { node, isLost: true, givesUp: lostData, unasked: unresponsive };
 }
 
 /** Describes the data that, as far as this node knows, would be lost if `node` never came back. */
-export function findWaiting(host: FeatureHost, node: string): readonly string[] {
+export function describeDataWaitingFor(host: FeatureHost, node: string): readonly string[] {
   const directory = host.find(streams)?.directory;
   const ofStreams = [...(directory?.names() ?? [])].flatMap((name) => {
     const place = directory?.find(name);
@@ -80,11 +80,11 @@ export function findWaiting(host: FeatureHost, node: string): readonly string[] 
  * Describes the data that waits for absent nodes that are not declared lost, such as `stream orders (on c)`. A backup
  * would be missing this data.
  */
-export function findUnserved(host: FeatureHost): readonly string[] {
+export function describeUnavailableData(host: FeatureHost): readonly string[] {
   if (host.storage === undefined) return [];
   const directory = host.find(streams)?.directory;
   const members = new Set([host.name, ...host.clusterParts.membership.members().map(({ name }) => name)]);
-  const isAwaited = (node: string): boolean => !members.has(node) && !lossesOf(host).names.has(node);
+  const isAwaited = (node: string): boolean => !members.has(node) && !lostNodesOf(host).names.has(node);
   const ofStreams = [...(directory?.names() ?? [])].flatMap((name) => {
     const leader = directory?.find(name)?.home;
     return leader === undefined || !isAwaited(leader) ? [] : `stream ${name} (on ${leader})`;
@@ -114,7 +114,7 @@ export function clearOwnLostMarker(host: FeatureHost): void {
     host.stopRequested.listen(unwatch);
   });
   function onChange(lost: ReadonlySet<string>): void {
-    lossesOf(host).names = lost;
+    lostNodesOf(host).names = lost;
     if (!lost.has(host.name)) return;
     logger.warn('this node was declared lost and is back; what the cluster gave up does not return');
     registryClient.delete(lostNodePath(host.name)).catch(failed);

@@ -21,7 +21,7 @@ export interface MqttLoad extends Omit<LoadRequest, 'kind'> {
   readonly login: { readonly username?: string; readonly password?: string };
 }
 
-const limits = { answerMs: 10_000, inFlightMax: 65_000, packetBytesMax: 2_000_000 };
+const limits = { responseTimeoutMs: 10_000, inFlightMax: 65_000, packetBytesMax: 2_000_000 };
 
 /** Measures the time until the subscriber receives each message, and checks their order. */
 export async function sendMqttLoad(clock: Clock, load: MqttLoad, signal: AbortSignal): Promise<LoadResult> {
@@ -118,7 +118,7 @@ class LoadClients {
     const responded = unlessAborted(this.#response.promise, this.#ended);
     client.flush();
     let receivedBefore = this.#received;
-    while (!(await endsInTime(this.#clock, limits.answerMs, responded))) {
+    while (!(await endsInTime(this.#clock, limits.responseTimeoutMs, responded))) {
       if (this.#received === receivedBefore) this.#fail('no answer for 10 s');
       receivedBefore = this.#received;
     }
@@ -141,7 +141,7 @@ async function dial(clock: Clock, url: string): Promise<Connection> {
   const address = findAddress(url.replace(/^mqtts?:\/\//, ''), isSecure ? 8883 : 1883);
   if (address === undefined) throw new ClusterError('invalid-options', `${url} is not HOST:PORT or mqtts://HOST:PORT`);
   const connections = isSecure ? createTlsDialer(clock, {}) : new TcpConnections({ clock });
-  return connections.dial(address, { timeoutMs: limits.answerMs }).catch((cause: unknown) => {
+  return connections.dial(address, { timeoutMs: limits.responseTimeoutMs }).catch((cause: unknown) => {
     throw new ClusterError('unavailable', `${url}: ${withoutCode(errorText(cause))}`, { cause });
   });
 }

@@ -34,11 +34,11 @@ const manage = { right: ['manage', 'cluster'] } as const;
  *
  * The fields of a definition are:
  * - `right`: the permission that the caller needs.
- * - `answer`: the handler of the HTTP request.
+ * - `handleHttp`: the handler of the HTTP request.
  * - `relay`: the handler for a user who calls the RPC method (`wire`) directly, as the command line does.
  * - `audit`: the input fields that go into the audit log. `at` is not an input, but the node that was called.
  * - `recorded`: options for the audit log. `isBare` means that the RPC input is a plain string and not an object.
- * - `differs` and `noAddress`: text for the reference manual. They say how the HTTP endpoint differs from the command,
+ * - `differs` and `whyNoEndpoint`: text for the reference manual. They say how the HTTP endpoint differs from the command,
  *   and why a command has no endpoint.
  */
 export const operations = [
@@ -47,7 +47,7 @@ export const operations = [
     input: fields({ node: optional('this one by default') }),
     http: 'GET /api/doctor',
     right: ['view', 'cluster'],
-    answer: ({ node }, request) =>
+    handleHttp: ({ node }, request) =>
       request.invoke(wires.examine, undefined, toTarget(request, node ?? request.node.name, 0)),
     commands: ['doctor'],
     differs: 'not ports, seeds or disk',
@@ -65,7 +65,7 @@ export const operations = [
     wire: wires.drain,
     http: 'POST /api/drain',
     audit: ['node', 'at'],
-    answer: ({ node, waitMs }, request) => request.invoke(wires.drain, { waitMs }, toTarget(request, node, waitMs)),
+    handleHttp: ({ node, waitMs }, request) => request.invoke(wires.drain, { waitMs }, toTarget(request, node, waitMs)),
     commands: ['drain'],
     differs: 'answers when the node begins to stop; `/api/members` shows when it has left',
   }),
@@ -80,10 +80,10 @@ export const operations = [
       ),
       force: flag('--force', 'do not wait for replicas', toggle),
     }),
-    run: async (work, { name, waitMs, force }) => {
+    run: async (runtime, { name, waitMs, force }) => {
       // The node treats 0 as a request to skip the check of the replicas.
       if (waitMs === 0 && !force) throw new ClusterError('invalid-options', '--wait: give a time above 0, or --force');
-      await (await import('./commands/drain-node.js')).drainNode(work, name, force ? 0 : waitMs);
+      await (await import('./commands/drain-node.js')).drainNode(runtime, name, force ? 0 : waitMs);
     },
   }),
   defineOperation({
@@ -120,8 +120,8 @@ export const operations = [
   defineCommand({
     usage: 'backup <folder>',
     summary: 'take a point-in-time copy of the data directories of all running nodes',
-    noAddress: 'It writes a directory that holds the keys of all accounts and devices.',
-    run: async (work, { folder }) => (await import('./commands/back-up.js')).backUp(work, folder),
+    whyNoEndpoint: 'It writes a directory that holds the keys of all accounts and devices.',
+    run: async (runtime, { folder }) => (await import('./commands/back-up.js')).backUp(runtime, folder),
   }),
   defineLocalCommand({
     usage: 'restore <backup> [folder]',
@@ -135,8 +135,8 @@ export const operations = [
       single: flag('--single', 'prepare an isolated copy that one command runs on this machine, for exports', toggle),
       json,
     }),
-    noAddress: 'It needs no node.',
-    run: async (work, request) => (await import('./commands/restore-backup.js')).restoreBackup(work, request),
+    whyNoEndpoint: 'It needs no node.',
+    run: async (runtime, request) => (await import('./commands/restore-backup.js')).restoreBackup(runtime, request),
   }),
   defineOperation({
     ...manage,
@@ -152,7 +152,7 @@ export const operations = [
     wire: wires.sendLoad,
     http: 'POST /api/bench',
     audit: ['kind', 'node', 'at', 'to'],
-    answer: ({ node = '', ...load }, request) =>
+    handleHttp: ({ node = '', ...load }, request) =>
       request.invoke(
         wires.sendLoad,
         checkLoad(load, request),
@@ -172,14 +172,14 @@ export const operations = [
       bytes: flag('--bytes <SIZE>', 'size of a message, such as 64KiB', size({ defaultValue: 100 })),
       inFlight: flag('--in-flight <N>', 'number of messages in flight', having(positiveInteger, { defaultValue: 256 })),
     }),
-    run: async (work, { durationMs, bytes, inFlight, ...targets }) =>
-      (await import('./commands/measure-cluster.js')).measureCluster(work, targets, { durationMs, bytes, inFlight }),
+    run: async (runtime, { durationMs, bytes, inFlight, ...targets }) =>
+      (await import('./commands/measure-cluster.js')).measureCluster(runtime, targets, { durationMs, bytes, inFlight }),
   }),
   defineOperation({
     summary: 'show the state of each voter; it needs no majority',
     http: 'GET /api/registry/voters',
     right: ['view', 'registry'],
-    answer: (_input, { node }) =>
+    handleHttp: (_input, { node }) =>
       callWire(node.rpc, wires.voters, undefined, { node: node.name, timeoutMs: votersTimeoutMs }),
     commands: ['registry voters status'],
   }),
@@ -191,7 +191,7 @@ export const operations = [
     right: ['manage', 'registry'],
     audit: ['node'],
     recorded: { isBare: true },
-    answer: ({ node }, request) => changeVoters(request, wires.addVoter, node),
+    handleHttp: ({ node }, request) => changeVoters(request, wires.addVoter, node),
     commands: ['registry voters add'],
     differs: 'takes the name of a member, not an address',
   }),
@@ -203,18 +203,20 @@ export const operations = [
     right: ['manage', 'registry'],
     audit: ['address'],
     recorded: { isBare: true },
-    answer: ({ address }, request) => changeVoters(request, wires.removeVoter, address),
+    handleHttp: ({ address }, request) => changeVoters(request, wires.removeVoter, address),
     commands: ['registry voters remove'],
   }),
 ];
 
-function lossToLines({ node, isLost, givesUp, unasked }: LossReport): readonly string[] {
+function lossToLines({ node, isLost, givesUp: lostData, unasked: unresponsiveNodes }: LossReport): readonly string[] {
   const head = isLost ? `${node} is declared lost. This gives up` : `To declare ${node} lost would give up`;
   return [
-    ...(givesUp.length === 0
+    ...(lostData.length === 0
       ? [`${head} nothing: no data waits for it.`]
-      : [`${head}:`, ...givesUp.map((one) => `  ${one}`)]),
-    ...(unasked.length === 0 ? [] : [`No answer came from ${unasked.join(', ')}, so there may be more.`]),
+      : [`${head}:`, ...lostData.map((one) => `  ${one}`)]),
+    ...(unresponsiveNodes.length === 0
+      ? []
+      : [`No answer came from ${unresponsiveNodes.join(', ')}, so there may be more.`]),
     isLost
       ? `Do not start ${node} with its old data directory. If it was a voter, see scalebus registry voters.`
       : 'Nothing has changed. If its data directory is gone for good, repeat the command with --yes.',

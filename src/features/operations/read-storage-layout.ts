@@ -87,6 +87,6 @@ function readStorageLayout(node: FeatureHost): StorageLayout {
     ),
     roles: node.find(placement)?.placement.info() ?? [],
     // The rules and bridges on this node for which the acknowledgement of a device report does not wait.
-    unlisted: nodeSinksOf(node).unlisted,
+    unawaitedConsumers: nodeSinksOf(node).unlisted,
   };
 }

@@ -16,7 +16,7 @@ import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams as streamsFeature } from '../../state/streams/feature.js';
 import { findOpening } from '../../host/readiness.js';
-import { findUnserved, findWaiting, loseNode } from './lose-node.js';
+import { describeUnavailableData, describeDataWaitingFor, loseNode } from './lose-node.js';
 import { watchStorageLayout } from './read-storage-layout.js';
 import { findNeededReplicas } from './needed-replicas.js';
 import { findUnreplicated } from '../../host/operations-service/unreplicated-streams.js';
@@ -35,7 +35,7 @@ export function serveOperations(node: FeatureHost): void {
     addVoter: (name) => voters.add(name),
     removeVoter: (address) => voters.remove(address),
     lose: (request) => loseNode(node, request),
-    waitsFor: (name) => findWaiting(node, name),
+    waitsFor: (name) => describeDataWaitingFor(node, name),
     beginBackup: (id) => {
       if (storage?.pause === undefined) throw new ClusterError('not-found', `${node.name} has no data directory`);
       return backups.begin(id, storage.pause);
@@ -70,7 +70,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const kind = storage?.pause === undefined ? 'other' : 'folder';
   const slots = roles.reduce((sum, { owned }) => sum + owned, 0);
   const { voters } = node.api(registry);
-  const warnings = voters.length === 0 ? [] : healthOf(node).examine();
+  const warnings = voters.length === 0 ? [] : healthOf(node).listAllWarnings();
   return {
     wallMs: readMachineMs(node.parts.clock),
     storage: storage === undefined ? 'none' : kind,
@@ -82,9 +82,9 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
     isNextToStop: isNextToStop(node),
     voters,
     needsVoters: usesEmbeddedRegistry(node),
-    unserved: findUnserved(node),
+    unserved: describeUnavailableData(node),
     isWorking: healthOf(node)
-      .list()
+      .listRaisedWarnings()
       .every((warning) => warning.kind !== 'stopped'),
     // The voters that this node cannot reach.
     unreached: voters.filter((address) => warnings.some(({ subject }) => subject === `voter ${address}`)),

@@ -62,7 +62,7 @@ export interface StorageLayout {
    * The rules and bridges on this node for which the acknowledgement of a device report does not wait, so that they can
    * miss reports. An example is `rule cool`.
    */
-  readonly unlisted: readonly string[];
+  readonly unawaitedConsumers: readonly string[];
 }
 
 const enableReplication = 'set `copies: 3` on three nodes';
@@ -164,7 +164,7 @@ function checkRegistry({ voters, self }: StorageLayout): readonly WeakPoint[] {
 
 function checkStream(
   { name, definition, replicas }: StreamLayout,
-  copies: ReplicationFactor | undefined,
+  nodeCopies: ReplicationFactor | undefined,
 ): readonly WeakPoint[] {
   // Such a stream only caches files from another cluster, so losing it costs just another transfer.
   if (name.startsWith(hubCacheStreamPrefix)) return [];
@@ -172,8 +172,8 @@ function checkStream(
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
     const message = 'it has one replica, so its records are lost with the disk of its leader';
     // The queue of a bridge, but not its stream of dead letters.
-    const isQueue = copies !== undefined && name.startsWith('bridge.') && !name.endsWith('.dead');
-    return [{ subject, message, remedy: isQueue ? queueRemedy : remedyOf('give it `copies: 3`', copies) }];
+    const isQueue = nodeCopies !== undefined && name.startsWith('bridge.') && !name.endsWith('.dead');
+    return [{ subject, message, remedy: isQueue ? queueRemedy : remedyOf('give it `copies: 3`', nodeCopies) }];
   }
   // The option `copies` has given the stream more replicas, but it becomes strict only once a second one is in sync.
   if (awaitsStrict(definition)) {
@@ -181,7 +181,7 @@ function checkStream(
       'its second replica is not in sync, so only the disk of its leader has its records, also the new ones';
     return [{ subject, message, remedy: 'stop no node until this line has gone; the replica catches up by itself' }];
   }
-  if (copies !== undefined && definition.strict !== true && replicas === 1) {
+  if (nodeCopies !== undefined && definition.strict !== true && replicas === 1) {
     const message =
       'it has no second in-sync replica and is not strict, so a receipt or an acknowledgement can mean one disk';
     const remedy =
@@ -189,7 +189,7 @@ function checkStream(
     return [{ subject, message, remedy }];
   }
   // Without the option `copies`, a stream that records topics of the bus misses events during a failover.
-  if (copies !== undefined || (definition.topics ?? []).length === 0) return [];
+  if (nodeCopies !== undefined || (definition.topics ?? []).length === 0) return [];
   return [
     {
       subject,
@@ -217,7 +217,7 @@ function checkReports({ roles, copies }: StorageLayout): readonly WeakPoint[] {
   return [{ subject: 'reports of devices', message, remedy: enableReplication }];
 }
 
-function checkUnawaitedSinks({ unlisted, dataNodes, self }: StorageLayout): readonly WeakPoint[] {
+function checkUnawaitedSinks({ unawaitedConsumers: unlisted, dataNodes, self }: StorageLayout): readonly WeakPoint[] {
   if (!dataNodes.some(({ copies }) => copies !== undefined)) return [];
   const message = `acknowledgements do not wait for it on ${self}, which has no data folder, so it can miss reports`;
   const remedy = 'run it on nodes with a data folder and the option `copies`';

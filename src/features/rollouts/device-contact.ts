@@ -16,15 +16,15 @@ import type { DeviceSnapshot, SendOutcome, FirmwareStatus } from './machine/firm
 import type { RolloutSettings } from './machine/rollout-head.js';
 import { memberWires } from './wires.js';
 
-export interface ContactDeps {
+export interface DeviceContactDeps {
   readonly host: FeatureHost;
   /** The firmware versions and progress that this node has received from devices. */
   readonly statusCache: FirmwareStatusCache;
   /** Increments the rollout metric for this event. */
-  readonly count: (event: string) => void;
+  readonly countEvent: (event: string) => void;
   readonly settings: () => RolloutSettings;
   /** The name of a newer rollout that selects the device, if there is one. */
-  readonly findSelecting: (info: DeviceInfo) => string | undefined;
+  readonly findNewerRollout: (info: DeviceInfo) => string | undefined;
   /** Called with the firmware version and progress in each report of a device that is being checked or updated. */
   readonly onStatus: (row: DeviceRow, status: FirmwareStatus) => void;
 }
@@ -51,7 +51,7 @@ export function isSelected(
  */
 export class DeviceContact {
   readonly dialect: FirmwareDialect;
-  readonly #deps: ContactDeps;
+  readonly #deps: DeviceContactDeps;
   readonly #devices: Devices;
   /**
    * The subscriptions to the reports of the devices that are being checked or updated. Reports of other devices are not
@@ -59,7 +59,7 @@ export class DeviceContact {
    */
   readonly #reports = new Map<DeviceRow, BusSubscription>();
 
-  constructor(deps: ContactDeps) {
+  constructor(deps: DeviceContactDeps) {
     this.#deps = deps;
     this.#devices = devicesOf(deps.host);
     this.dialect = dialects[deps.settings().protocol];
@@ -80,7 +80,7 @@ export class DeviceContact {
     if (!isInRollout || leftBecause !== undefined) {
       return { isOnline: false, hasVersion: false, leftBecause, progress: [] };
     }
-    return { ...(await this.#readSnapshot(row, info, values)), newer: this.#deps.findSelecting(info) };
+    return { ...(await this.#readSnapshot(row, info, values)), newer: this.#deps.findNewerRollout(info) };
   }
 
   async #readSnapshot(
@@ -91,21 +91,24 @@ export class DeviceContact {
     this.#subscribeToReports(row, info);
     // Querying the version is a command. Do not send it to a device that has requested its order and is waiting for the
     // reply.
-    const queriedVersion = info.state === 'online' && !row.isAsking ? await this.#queryVersion(info) : undefined;
-    const { all, isPartial } = await this.#collectStatuses(row);
+    const queriedVersion = info.state === 'online' && !row.isAwaitingReply ? await this.#queryVersion(info) : undefined;
+    const { statuses: all, isPartial } = await this.#collectStatuses(row);
     const latest = queriedVersion ?? all[0]?.version ?? findString(properties[this.#deps.settings().property]);
     // The device has the target version if that is its latest known version. Latest values can be lost with a node, so
     // a cached report of the version counts too, but only if it came after the open order.
     const sinceMs = isOpen(row) ? row.orderedMs - clockSlackMs : Infinity;
     const versionReports = all.flatMap((one) => one.reported ?? []).filter((one) => one.atMs >= sinceMs);
     const versions = [latest, ...versionReports.map(({ version }) => version)];
-    const reported = this.dialect.progress?.read(properties);
+    const progressFromProperties = this.dialect.progress?.read(properties);
     const atMs = timesMs[this.dialect.progress?.property ?? ''] ?? 0;
     // Each node caches the progress that it has seen itself, and separately (`kept`) the progress that another node has
     // given it for safekeeping before acknowledging the device's message.
-    const progress = [...all.flatMap((one) => [one.kept, one.progress]), reported && { ...reported, atMs }];
+    const progress = [
+      ...all.flatMap((one) => [one.kept, one.progress]),
+      progressFromProperties && { ...progressFromProperties, atMs },
+    ];
     return {
-      isOnline: info.state === 'online' || row.isAsking,
+      isOnline: info.state === 'online' || row.isAwaitingReply,
       hasVersion: versions.some((version) => this.isTargetVersion(version)),
       progress: progress.filter((one) => one !== undefined).toSorted((left, right) => left.atMs - right.atMs),
       isPartial,
@@ -118,22 +121,22 @@ export class DeviceContact {
    * certainly has not.
    */
   async send(device: string, order: FirmwareOrder, maySend: () => boolean): Promise<SendOutcome> {
-    const send = this.sender(device, orderTimeoutMs);
-    let isOrdered = false;
+    const send = this.createCommandSender(device, orderTimeoutMs);
+    let hasBegunSending = false;
     try {
       if (this.dialect.prepare !== undefined && maySend()) await this.dialect.prepare(send, order);
       if (!maySend()) return { kind: 'unsent' };
-      isOrdered = true;
+      hasBegunSending = true;
       await this.dialect.order(send, order);
       return { kind: 'taken' };
     } catch (error) {
       const reason = readField(readField(error, 'details'), 'reason');
       if (reason === 'refused' || reason === 'invalid') return { kind: 'refused', reason: toReason(device, error) };
-      return { kind: isOrdered && readField(error, 'ran') !== false ? 'unknown' : 'unsent' };
+      return { kind: hasBegunSending && readField(error, 'ran') !== false ? 'unknown' : 'unsent' };
     }
   }
 
-  sender(device: string, timeoutMs = queryTimeoutMs): SendCommand {
+  createCommandSender(device: string, timeoutMs = queryTimeoutMs): SendCommand {
     return async (name, input) => readField(await this.#devices.command(device, name, input, { timeoutMs }), 'output');
   }
 
@@ -141,7 +144,7 @@ export class DeviceContact {
   pruneSubscriptions(isStopping = false): void {
     for (const [row, subscription] of this.#reports) {
       // Keep the subscription while the device has an open order, or a check or a send is in flight.
-      if (!isStopping && (isOpen(row) || row.work !== undefined)) continue;
+      if (!isStopping && (isOpen(row) || row.inFlight !== undefined)) continue;
       subscription.stop();
       this.#reports.delete(row);
     }
@@ -192,14 +195,14 @@ export class DeviceContact {
    */
   async #queryVersion({ device, edge }: DeviceInfo): Promise<string | undefined> {
     const { protocol, property } = this.#deps.settings();
-    const send = this.sender(device);
+    const send = this.createCommandSender(device);
     try {
       if (protocol === 'json' && edge !== undefined) {
         return findString(readField(await send('read', [property]), property));
       }
       return findString(await this.dialect.queryVersion?.(send));
     } catch {
-      this.#deps.count('version-unanswered');
+      this.#deps.countEvent('version-unanswered');
       return undefined;
     }
   }
@@ -210,12 +213,15 @@ export class DeviceContact {
    */
   async #collectStatuses(
     row: DeviceRow,
-  ): Promise<{ readonly all: readonly CachedFirmwareStatus[]; readonly isPartial: boolean }> {
+  ): Promise<{ readonly statuses: readonly CachedFirmwareStatus[]; readonly isPartial: boolean }> {
     const { host, statusCache } = this.#deps;
     const { device } = row;
-    if (!isOpen(row)) return { all: [statusCache.find(device)], isPartial: false };
+    if (!isOpen(row)) return { statuses: [statusCache.find(device)], isPartial: false };
     const { answers, missing } = await callEachNode(host.rpc, memberWires.heard, { device }, {});
-    return { all: [statusCache.find(device), ...answers.map(({ answer }) => answer)], isPartial: missing.length > 0 };
+    return {
+      statuses: [statusCache.find(device), ...answers.map(({ answer }) => answer)],
+      isPartial: missing.length > 0,
+    };
   }
 }
 

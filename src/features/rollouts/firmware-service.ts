@@ -6,14 +6,14 @@ import { rolloutsRef } from './rollouts-ref.js';
 import { leaderWaitMs, memberWires } from './wires.js';
 
 /**
- * The rollouts' implementation of the extension point `deviceServices`, which calls this function by the name `extend`.
+ * The rollouts' implementation of the extension point `deviceServices`.
  * It lets any node serve a device that requests its update order, the description of the firmware that it should
  * install.
  *
  * If the device's product has a rollout, the request goes to this node's rollout service, which forwards it to the node
  * that leads the rollouts.
  */
-export function extend(host: FeatureHost): Pick<DeviceServices, 'firmware'> {
+export function createExtension(host: FeatureHost): Pick<DeviceServices, 'firmware'> {
   return {
     firmware: async (device) => {
       const documents = host.find(rolloutsRef)?.documents.values() ?? [];

@@ -31,7 +31,7 @@ export interface FirmwareEvent {
   readonly name: string;
   readonly data: unknown;
   /** The version and progress that were parsed from `data`. */
-  readonly sign: FirmwareStatus;
+  readonly status: FirmwareStatus;
 }
 
 /** The bus subscriptions for one product and target version, which rollouts with the same settings share. */
@@ -72,13 +72,13 @@ export class FirmwareStatusCache {
   /** Records the firmware events of the rollout's product until its last listener is removed. */
   listen(settings: RolloutSettings, listener: (event: FirmwareEvent) => void = () => undefined): Unlisten {
     const key = JSON.stringify([settings.protocol, settings.product, settings.property, settings.version]);
-    const source = this.#subscriptions.get(key) ?? this.#subscribe(settings);
-    const unlisten = source.listeners.add(listener);
-    this.#subscriptions.set(key, source);
+    const subscription = this.#subscriptions.get(key) ?? this.#subscribe(settings);
+    const unlisten = subscription.listeners.add(listener);
+    this.#subscriptions.set(key, subscription);
     return () => {
       unlisten();
-      if (source.listeners.size > 0 || this.#subscriptions.get(key) !== source) return;
-      source.stop();
+      if (subscription.listeners.size > 0 || this.#subscriptions.get(key) !== subscription) return;
+      subscription.stop();
       this.#subscriptions.delete(key);
       if (this.#subscriptions.size === 0) this.#cachesByTenant.clear();
     };
@@ -97,7 +97,7 @@ export class FirmwareStatusCache {
         // The strings may be slices of a large message, and in V8 a slice keeps the whole original in memory. Clone
         // them before caching.
         this.#record(device, structuredClone(withoutUndefined({ version: status.version, progress })));
-        listeners.tell({ device, name, data, sign: status });
+        listeners.tell({ device, name, data, status: status });
       }),
     );
     const onReport = (event: BusEvent): void => {

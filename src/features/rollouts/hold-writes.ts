@@ -1,7 +1,7 @@
 import type { FeatureHost } from '../../host/feature.js';
 import { callWire } from '../../host/operations/call-nodes.js';
 import { nameToRef } from '../devices/api/device-names.js';
-import { messageHoldOf } from '../devices/api/message-hold.js';
+import { rolloutHooksOf } from '../devices/api/message-hold.js';
 import { dialects } from './firmware-dialects.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
 import { memberWires } from './wires.js';
@@ -29,5 +29,5 @@ export function holdWrites(host: FeatureHost, documents: Iterable<RolloutSetting
       return false;
     }
   };
-  messageHoldOf(host).isUpdating = products.size === 0 ? undefined : isUpdating;
+  rolloutHooksOf(host).isUpdating = products.size === 0 ? undefined : isUpdating;
 }

@@ -130,7 +130,10 @@ export class NodeRollouts {
       if (signal.aborted) throw new ClusterError('stopped', 'the node stops');
       const { documents, statusCache } = this;
       const count = (event: string): void => this.#count(event);
-      const leader = new RolloutLeader({ host, files: host.api(files), documents, statusCache, count }, lock);
+      const leader = new RolloutLeader(
+        { host, files: host.api(files), documents, statusCache, countEvent: count },
+        lock,
+      );
       this.#term = { leader, handlers: new LeaderHandlers(host, leader) };
       this.#count('lead-taken');
       await leader.run();

@@ -3,7 +3,7 @@
  * one device to update.
  *
  * In an operation, `wire` is a method of the rollout service, and `right` the required permission (`members` admits
- * only nodes). `answer` handles the HTTP request, and `relay` a direct call of the method. Both add the caller's device
+ * only nodes). `handleHttp` handles the HTTP request, and `relay` a direct call of the method. Both add the caller's device
  * scope, the devices that its role permits. `tenants` translates between a tenant's names and cluster-wide names.
  */
 import { choice, fields } from '../../config/kinds.js';
@@ -43,7 +43,7 @@ export const operations = [
       output: (all, tenant) => all.flatMap((status) => findOwnStatus(status, tenant) ?? []),
     },
     http: 'GET /api/rollouts',
-    answer: (_input, request) => (hasRolloutService(request) ? requestInScope(request, wires.list, {}) : []),
+    handleHttp: (_input, request) => (hasRolloutService(request) ? requestInScope(request, wires.list, {}) : []),
     relay: (_input, { call, caller }) => call(inScope({}, caller)),
     cli: { usage: 'rollout ls', empty: 'there is no rollout', lines: statusToLine },
   }),
@@ -53,7 +53,7 @@ export const operations = [
     summary: 'show the progress of a rollout',
     wire: wires.status,
     http: 'GET /api/rollouts/status',
-    answer: (input, request) => requestInScope(request, wires.status, input),
+    handleHttp: (input, request) => requestInScope(request, wires.status, input),
     cli: { usage: 'rollout status <name>', lines: statusToLine },
   }),
   defineOperation({
@@ -63,7 +63,7 @@ export const operations = [
     wire: wires.devices,
     tenants: { input: toClusterInput, output: toOwnPage },
     http: 'GET /api/rollouts/devices',
-    answer: (input, request) => requestInScope(request, wires.devices, input),
+    handleHttp: (input, request) => requestInScope(request, wires.devices, input),
     relay: callInScope,
     commands: ['rollout devices'],
   }),
@@ -71,13 +71,15 @@ export const operations = [
     usage: 'rollout devices <name>',
     summary: 'list the devices of a rollout with their states',
     flags: fields({ state }),
-    run: async (work, query) => {
+    run: async (runtime, query) => {
       let isEmpty = true;
-      for await (const { devices } of eachPage((after) => work.call(wires.devices, { ...query, after, limit: 500 }))) {
-        for (const device of devices) work.print(device, deviceToLine(device));
+      for await (const { devices } of eachPage((after) =>
+        runtime.call(wires.devices, { ...query, after, limit: 500 }),
+      )) {
+        for (const device of devices) runtime.print(device, deviceToLine(device));
         isEmpty &&= devices.length === 0;
       }
-      if (isEmpty) work.hint('no device matches');
+      if (isEmpty) runtime.hint('no device matches');
     },
   }),
   defineOperation({
@@ -87,22 +89,22 @@ export const operations = [
     wire: wires.watch,
     http: 'GET /api/rollouts/live',
     events: itemEvents,
-    answer: watchInScope,
+    handleHttp: watchInScope,
     relay: (input, { items, caller }) => items(inScope(input, caller)),
     commands: ['rollout watch'],
   }),
   defineCommand({
     usage: 'rollout watch <name>',
     summary: 'print the progress of a rollout until it ends; fail if it halts, or a device fails',
-    run: async (work, input) => {
+    run: async (runtime, input) => {
       let last: RolloutStatus | undefined;
       try {
-        await work.require(rolloutService);
-        for await (last of work.follow(wires.watch, input)) work.print(last, statusToLine(last));
+        await runtime.require(rolloutService);
+        for await (last of runtime.follow(wires.watch, input)) runtime.print(last, statusToLine(last));
       } catch (error) {
-        if (!work.terminal.signal.aborted) throw error;
+        if (!runtime.terminal.signal.aborted) throw error;
       }
-      if (!work.terminal.signal.aborted) checkSucceeded(last);
+      if (!runtime.terminal.signal.aborted) checkSucceeded(last);
     },
   }),
   defineOperation({
@@ -110,7 +112,7 @@ export const operations = [
     summary: 'pause a rollout; devices that already have an update order continue',
     wire: wires.pause,
     http: 'POST /api/rollouts/pause',
-    answer: (input, request) => requestInScope(request, wires.pause, input),
+    handleHttp: (input, request) => requestInScope(request, wires.pause, input),
     cli: { usage: 'rollout pause <name>', lines: statusToLine },
   }),
   defineOperation({
@@ -118,7 +120,7 @@ export const operations = [
     summary: 'resume a paused or halted rollout',
     wire: wires.resume,
     http: 'POST /api/rollouts/resume',
-    answer: (input, request) => requestInScope(request, wires.resume, input),
+    handleHttp: (input, request) => requestInScope(request, wires.resume, input),
     cli: { usage: 'rollout resume <name>', lines: statusToLine },
   }),
   defineOperation({
@@ -126,7 +128,7 @@ export const operations = [
     summary: 'cancel a rollout permanently; devices that already have an update order continue',
     wire: wires.cancel,
     http: 'POST /api/rollouts/cancel',
-    answer: (input, request) => requestInScope(request, wires.cancel, input),
+    handleHttp: (input, request) => requestInScope(request, wires.cancel, input),
     cli: { usage: 'rollout cancel <name>', lines: statusToLine },
   }),
   defineOperation({
@@ -136,7 +138,7 @@ export const operations = [
     wire: wires.retry,
     http: 'POST /api/rollouts/retry',
     audit: ['name', 'device'],
-    answer: (input, request) => requestInScope(request, wires.retry, input),
+    handleHttp: (input, request) => requestInScope(request, wires.retry, input),
     cli: { usage: 'rollout retry <name>', lines: statusToLine },
   }),
   defineOperation({

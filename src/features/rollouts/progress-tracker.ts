@@ -6,7 +6,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { callWire, nodesOf } from '../../host/operations/call-nodes.js';
 import { refToName } from '../devices/api/device-names.js';
 import type { DeviceMessage, DeviceRef } from '../devices/api/device.js';
-import { messageHoldOf } from '../devices/api/message-hold.js';
+import { rolloutHooksOf } from '../devices/api/message-hold.js';
 import { dialects, type FirmwareDialect } from './firmware-dialects.js';
 import type { Progress } from './machine/firmware-status.js';
 import type { RolloutSettings } from './machine/rollout-head.js';
@@ -48,7 +48,7 @@ export class ProgressTracker {
     for (const { product, protocol } of documents) {
       byProduct.set(product, (byProduct.get(product) ?? new Set()).add(dialects[protocol]));
     }
-    messageHoldOf(this.#deps.host).keep =
+    rolloutHooksOf(this.#deps.host).storeProgress =
       byProduct.size === 0 ? undefined : (device, message) => this.#storeBeforeAck(device, message);
   }
 

@@ -36,7 +36,7 @@ export interface RolloutDriverDeps {
   readonly files: Pick<Files, 'sign'>;
   /** The firmware versions and progress that this node has received from devices. */
   readonly statusCache: FirmwareStatusCache;
-  readonly count: (event: string) => void;
+  readonly countEvent: (event: string) => void;
   readonly isLeading: () => boolean;
   /** Makes the leader run its next step soon. */
   readonly wake: () => void;
@@ -45,13 +45,13 @@ export interface RolloutDriverDeps {
   /** Resolves when all decisions made so far are stored in the registry. */
   readonly stored: () => Promise<void>;
   /** Returns the name of a newer rollout that has a row for the device. */
-  readonly findNewer: (rollout: RolloutDriver, device: string) => string | undefined;
+  readonly findNewerWithRow: (rollout: RolloutDriver, device: string) => string | undefined;
   /**
-   * Returns the name of a newer rollout whose filter selects the device. `findNewer` is not enough: a newer rollout
+   * Returns the name of a newer rollout whose filter selects the device. `findNewerWithRow` is not enough: a newer rollout
    * that is done no longer lists devices, so it has no row for a device that was added later. That device must still
    * not get this rollout's older firmware.
    */
-  readonly findSelecting: (rollout: RolloutDriver, info: DeviceInfo) => string | undefined;
+  readonly findNewerRollout: (rollout: RolloutDriver, info: DeviceInfo) => string | undefined;
   /** Returns true if any rollout of the product has an open order for the device. */
   readonly isBusy: (rollout: RolloutDriver, device: string) => boolean;
   /** Counts the open orders of earlier rollouts of the same document. */
@@ -101,16 +101,16 @@ export class RolloutDriver {
     this.machine = new RolloutMachine(head, {
       nowMs: () => host.parts.clock.wallMs(),
       offsetMs: (timeMs) => this.#offsets(timeMs),
-      findNewer: (device) => deps.findNewer(this, device),
-      isBusy: (device) => deps.isBusy(this, device),
-      countEarlier: () => deps.countEarlier(this),
+      findNewer: (device) => deps.findNewerWithRow(this, device),
+      hasOpenOrder: (device) => deps.isBusy(this, device),
+      countEarlierOpenOrders: () => deps.countEarlier(this),
       ...dialects[head.settings.protocol].quirks,
     });
     this.#firmware = new SignedFirmware(files, host.parts.clock, this.machine);
     this.#contact = new DeviceContact({
       ...deps,
       settings: () => this.settings,
-      findSelecting: (info) => deps.findSelecting(this, info),
+      findNewerRollout: (info) => deps.findNewerRollout(this, info),
       onStatus: (row, status) => this.#onStatus(row, status),
     });
   }
@@ -192,7 +192,7 @@ export class RolloutDriver {
   }
 
   async send(row: DeviceRow): Promise<void> {
-    const { count, isLeading, wake } = this.#deps;
+    const { countEvent: count, isLeading, wake } = this.#deps;
     const order = await this.#firmware.findOrder(row);
     const maySend = (): boolean => isLeading() && this.machine.maySend(row);
     const outcome = order ? await this.#contact.send(row.device, order, maySend) : ({ kind: 'unsent' } as const);
@@ -213,11 +213,11 @@ export class RolloutDriver {
     // Wait until no order is being sent. Otherwise that order could reach the device after this reply has already
     // started its update. A check (`look`) that is in flight matters only for a device without an order, because it may
     // issue one.
-    const isSendFinished = (): boolean => row.work === undefined || (row.work === 'look' && isOpen(row));
+    const isSendFinished = (): boolean => row.inFlight === undefined || (row.inFlight === 'look' && isOpen(row));
     await waitUntil(host.parts.clock, pullWaitMs, isSendFinished, onStep);
     // An order must be in the registry before the device gets it, so that the next leader knows of it. If the device
     // has confirmed the order, it is stored already.
-    if (row.state === 'ordered' && row.has !== 'yes') await stored();
+    if (row.state === 'ordered' && row.orderReceived !== 'yes') await stored();
     const order = isOpen(row) ? await this.#firmware.findOrder(row) : undefined;
     return this.machine.mayReplyToPull(row) ? order : undefined;
   }
@@ -230,7 +230,12 @@ export class RolloutDriver {
     const { clock } = this.#deps.host.parts;
     const { machine, settings } = this;
     this.#isListStale = false;
-    const { known, added, newer, isWhole } = await this.#readList(settings, capacity).finally(() => {
+    const {
+      known,
+      added,
+      newer,
+      isComplete: isWhole,
+    } = await this.#readList(settings, capacity).finally(() => {
       if (settings === this.settings) this.#listedAt = clock.now();
     });
     // Discard the listing if the document has changed meanwhile.
@@ -251,7 +256,7 @@ export class RolloutDriver {
   async #readList(settings: RolloutSettings, capacity: number): Promise<DeviceList> {
     const { product, labels, devices } = settings;
     const directory = devicesOf(this.#deps.host);
-    const list: DeviceList = { known: new Map(), added: [], newer: new Map(), isWhole: true };
+    const list: DeviceList = { known: new Map(), added: [], newer: new Map(), isComplete: true };
     const filter = { product, labels, ...(devices && { devices }), limit: 1000 };
     const { clock, random } = this.#deps.host.parts;
     const pause = createYield(clock);
@@ -260,11 +265,11 @@ export class RolloutDriver {
       for (const info of page.devices.filter((one) => isSelected(settings, one))) {
         const state = info.state === 'online' ? 'online' : 'absent';
         const row = this.machine.rows.find(info.device);
-        const newer = this.#deps.findSelecting(this, info);
+        const newer = this.#deps.findNewerRollout(this, info);
         if (newer !== undefined) list.newer.set(info.device, newer);
         if (row !== undefined) list.known.set(row, state);
         else if ((remaining -= weightOf(info.device)) >= 0) addAtRandom(random, list.added, [info.device, state]);
-        else list.isWhole = false;
+        else list.isComplete = false;
       }
       await pause();
     }
@@ -272,11 +277,11 @@ export class RolloutDriver {
   }
 
   async #checkFile(): Promise<void> {
-    if ((await this.#firmware.check()) !== undefined) this.#deps.wake();
+    if ((await this.#firmware.getSignedFile()) !== undefined) this.#deps.wake();
   }
 
   async #checkDevice(row: DeviceRow): Promise<void> {
-    const { host, count, wake } = this.#deps;
+    const { host, countEvent: count, wake } = this.#deps;
     const snapshot = await this.#contact.inspect(row).catch((error: unknown) => {
       count('look-failed');
       host.parts.logger.debug('a rollout has not read a device, and retries', { device: row.device, error });
@@ -298,20 +303,22 @@ export class RolloutDriver {
     if (row !== undefined && row.state !== 'done') this.#deps.wake();
   }
 
-  #onEvent({ device, name, data, sign }: FirmwareEvent): void {
+  #onEvent({ device, name, data, status: sign }: FirmwareEvent): void {
     const row = this.machine.rows.find(device);
     if (row === undefined) return;
     this.#onStatus(row, sign);
     // If the event is a request for the order, reply to it, unless such a request is already being handled.
-    if (name === this.#contact.dialect.pull?.event && !row.isAsking) void this.#replyToPull(device, data);
+    if (name === this.#contact.dialect.pull?.event && !row.isAwaitingReply) void this.#replyToPull(device, data);
   }
 
   async #replyToPull(device: string, data: unknown): Promise<void> {
     try {
       const order = await this.pullOrder(device);
-      if (order !== undefined) await this.#contact.dialect.pull?.reply(this.#contact.sender(device), data, order);
+      if (order !== undefined) {
+        await this.#contact.dialect.pull?.reply(this.#contact.createCommandSender(device), data, order);
+      }
     } catch (error) {
-      this.#deps.count('answer-failed');
+      this.#deps.countEvent('answer-failed');
       const rollout = toOwnName(this.settings.name);
       this.#deps.host.parts.logger.debug('a device did not get the order that it requested', {
         rollout,
@@ -346,5 +353,5 @@ interface DeviceList {
   /** For each device that a newer rollout selects, the name of that rollout. */
   readonly newer: Map<string, string>;
   /** False if devices were omitted because the capacity limit was reached. */
-  isWhole: boolean;
+  isComplete: boolean;
 }

@@ -23,7 +23,7 @@ import { countCapacity } from './rollout-capacity.js';
 import { readHeads, RolloutStore } from './rollout-store.js';
 import { leaderWaitMs } from './wires.js';
 
-export interface LeaderDeps extends Pick<RolloutDriverDeps, 'host' | 'files' | 'statusCache' | 'count'> {
+export interface LeaderDeps extends Pick<RolloutDriverDeps, 'host' | 'files' | 'statusCache' | 'countEvent'> {
   /** The rollout documents that this node has loaded, by name. They can lag behind the registry. */
   readonly documents: ReadonlyMap<string, RolloutSettings>;
 }
@@ -87,14 +87,14 @@ export class RolloutLeader {
       onStep: (listener) => this.onStep(listener),
       stored: () => this.stored(),
       // A newer rollout has a device if it has a row for it that is not `skipped`.
-      findNewer: (rollout, device) => {
+      findNewerWithRow: (rollout, device) => {
         const newer = sameProduct(rollout).find(({ machine }) => {
           const state = replaces(machine.head, rollout.machine.head) ? machine.rows.find(device)?.state : undefined;
           return (state ?? 'skipped') !== 'skipped';
         });
         return newer && toOwnName(newer.settings.name);
       },
-      findSelecting: (rollout, info) => {
+      findNewerRollout: (rollout, info) => {
         const newer = sameProduct(rollout).find(
           ({ machine: { head } }) => replaces(head, rollout.machine.head) && isSelected(head.settings, info),
         );
@@ -131,7 +131,8 @@ export class RolloutLeader {
       while (this.isLeading) {
         await this.#step();
         const isActive = [...this.#drivers].some(
-          ({ isActive: isAlive, machine: { rows } }) => isAlive || rows.open.size + rows.scheduled.size > 0,
+          ({ isActive: mayIssueOrders, machine: { rows } }) =>
+            mayIssueOrders || rows.open.size + rows.scheduled.size > 0,
         );
         await sleep(clock, batchDelayMs);
         await waitUntil(
@@ -318,7 +319,7 @@ export class RolloutLeader {
   }
 
   #updateHaltWarning(rollout: RolloutDriver, { haltReason, settings: { name } }: RolloutHead): void {
-    const { host, count } = this.#deps;
+    const { host, countEvent: count } = this.#deps;
     if (haltReason === undefined) {
       this.#haltWarnings.get(rollout)?.();
       this.#haltWarnings.delete(rollout);

@@ -37,14 +37,14 @@ const orderWaitMs = 5000;
 /** Maximum wait for the leader to start a document that is already in the registry. */
 const documentWaitMs = 3000;
 
-const scoped = { scope: list(text({ min: 0 }), { max: 1000 }) };
-const named = { ...scoped, name: text({ required: true, max: 300 }) };
-const paged = { state: choice(deviceStates), after: text({ min: 0, max: 1000 }), limit: count({ max: 500 }) };
+const scopeFields = { scope: list(text({ min: 0 }), { max: 1000 }) };
+const rolloutFields = { ...scopeFields, name: text({ required: true, max: 300 }) };
+const pageFields = { state: choice(deviceStates), after: text({ min: 0, max: 1000 }), limit: count({ max: 500 }) };
 const inputs = {
-  list: fields(scoped),
-  named: fields(named),
-  devices: fields({ ...named, ...paged }),
-  retry: fields({ ...named, device: text({ max: 1000 }) }),
+  list: fields(scopeFields),
+  named: fields(rolloutFields),
+  devices: fields({ ...rolloutFields, ...pageFields }),
+  retry: fields({ ...rolloutFields, device: text({ max: 1000 }) }),
 };
 
 /**
@@ -54,9 +54,9 @@ const inputs = {
  */
 export function rolloutHandlers(
   host: FeatureHost,
-  node: NodeRollouts,
+  rollouts: NodeRollouts,
 ): ServiceHandlers<typeof rolloutContract.methods> {
-  const route = new LeaderRoute(host, node);
+  const route = new LeaderRoute(host, rollouts);
   const status = (rawInput: unknown, call: Call): Promise<RolloutStatus> =>
     route.runForRollout(wires.status, check(inputs.named, rawInput), call, ({ handlers }, input) =>
       handlers.status(input),
@@ -99,9 +99,9 @@ export function rolloutHandlers(
       ),
     isUpdating: (rawInput, call) =>
       route.run(memberWires.isUpdating, rawInput, call, ({ leader }, { device }) => leader.isUpdating(device)),
-    heard: ({ device }) => node.statusCache.find(device),
+    heard: ({ device }) => rollouts.statusCache.find(device),
     keep: ({ device, progress }) => {
-      node.statusCache.storeProgress(device, progress);
+      rollouts.statusCache.storeProgress(device, progress);
       return null;
     },
   };
@@ -116,13 +116,13 @@ type LocalHandler<W extends Wire> = (term: Term, input: WireInput<W>) => WireOut
 /** Runs a call locally if this node is the leader. Otherwise forwards it, and retries through a failover. */
 class LeaderRoute {
   readonly #host: FeatureHost;
-  readonly #node: NodeRollouts;
+  readonly #rollouts: NodeRollouts;
   /** For each rollout name, the last document revision that a call has waited for. */
   readonly #awaited = new BoundedMap<string, number>(1000);
 
-  constructor(host: FeatureHost, node: NodeRollouts) {
+  constructor(host: FeatureHost, rollouts: NodeRollouts) {
     this.#host = host;
-    this.#node = node;
+    this.#rollouts = rollouts;
   }
 
   /**
@@ -153,7 +153,7 @@ class LeaderRoute {
     let cause: unknown;
     for (;;) {
       // If the leader is unknown, default to this node's name. Nothing is forwarded then, and the loop just waits.
-      const { term, leaderName: node = name } = this.#node;
+      const { term, leaderName: leaderNode = name } = this.#rollouts;
       if (term !== undefined) return local(term, input);
       const timeoutMs = Math.floor(endAt - parts.clock.now());
       if (forwardedHeader in headers || timeoutMs <= 0 || signal.aborted) {
@@ -163,8 +163,13 @@ class LeaderRoute {
         });
       }
       try {
-        const isReachable = node !== name && nodesOf(rpc, rolloutService).includes(node);
-        const options = { node, timeoutMs, headers: { [forwardedHeader]: name }, [retriedByCaller]: isFailover };
+        const isReachable = leaderNode !== name && nodesOf(rpc, rolloutService).includes(leaderNode);
+        const options = {
+          node: leaderNode,
+          timeoutMs,
+          headers: { [forwardedHeader]: name },
+          [retriedByCaller]: isFailover,
+        };
         if (isReachable) return await callWire(rpc, wire, input, options);
       } catch (error) {
         if (!mayRetry(wire, ClusterError.from(error, 'internal'))) throw error;

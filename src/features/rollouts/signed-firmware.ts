@@ -35,7 +35,7 @@ export class SignedFirmware {
    * Returns the signed file, or `undefined` if it cannot be used. The reason is then in the machine's `fileError`.
    * Never rejects.
    */
-  check(): Promise<SignedFile | undefined> {
+  getSignedFile(): Promise<SignedFile | undefined> {
     if (this.#signing === undefined || this.#clock.now() >= this.#signedAt + reuseMs) {
       this.#signedAt = Infinity;
       this.#signing = this.#sign().finally(() => {
@@ -46,7 +46,7 @@ export class SignedFirmware {
   }
 
   async findOrder(row: DeviceRow): Promise<FirmwareOrder | undefined> {
-    const file = await this.check();
+    const file = await this.getSignedFile();
     if (file === undefined) return undefined;
     const { title, version } = this.#machine.head.settings;
     // `ticket` is the signed part of the URL.

@@ -6,7 +6,7 @@ import { readHeads } from './rollout-store.js';
 import { rolloutsRef } from './rollouts-ref.js';
 
 /**
- * The rollouts' implementation of the extension point `tenantParts`, which calls this function by the name `extend`.
+ * The rollouts' implementation of the extension point `tenantParts`.
  * Through that point, each feature reports the data that it stores for tenants, with a function that deletes it when a
  * tenant is removed.
  *
@@ -14,13 +14,13 @@ import { rolloutsRef } from './rollouts-ref.js';
  * the leader deletes the progress of any rollout whose document is gone. So the delete function only has to make the
  * leader compare its rollouts with the documents.
  */
-export function extend(host: FeatureHost): TenantPart {
+export function createExtension(host: FeatureHost): TenantPart {
   // `host.use` starts the feature if necessary. Normally a rollout document starts it, so if the last document is gone
   // and the nodes have restarted, there would be no leader to clean up.
   const syncLeader = async (): Promise<void> => (await host.use(rolloutsRef)).term?.leader.syncSoon();
   return async (search) => {
     for (const { settings } of await readHeads(host.api(registry))) {
-      search.shared('rollouts', findTenant(settings.name), syncLeader);
+      search.reportShared('rollouts', findTenant(settings.name), syncLeader);
     }
   };
 }

@@ -6,7 +6,7 @@ import { type HeapPool, HeapShare } from './fields/rule-weight.js';
 type RuleIdentity = Pick<ResourceDocument, 'name' | 'tenant'>;
 
 /** The heap that one rule uses, and the tenant to which it counts. */
-interface Share {
+interface HeapUsage {
   readonly tenant: string | undefined;
   readonly bytes: number;
 }
@@ -32,9 +32,9 @@ const reservationMs = 60_000;
 export class CompiledCapacity {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #heapLimitBytes: number;
-  readonly #running = new Map<string, Share>();
+  readonly #running = new Map<string, HeapUsage>();
   /** Rules that have been validated but have not started, oldest first. */
-  readonly #checked = new Map<string, Share & { readonly at: number }>();
+  readonly #checked = new Map<string, HeapUsage & { readonly at: number }>();
   readonly #drafts = new Set<Draft>();
   /**
    * The result of `findFree` for the draft that allocated last. That call scans all rules, and the compiler asks at
@@ -86,7 +86,7 @@ export class CompiledCapacity {
       this.#checked.delete(checkedName);
     }
     let [totalBytes, tenantBytes] = [0, 0];
-    const addUsage = (share: Share, ruleName: string | undefined): void => {
+    const addUsage = (share: HeapUsage, ruleName: string | undefined): void => {
       // The new version replaces the rule of the same name, so that rule's heap counts as free.
       if (ruleName === name) return;
       totalBytes += share.bytes;
@@ -101,11 +101,11 @@ export class CompiledCapacity {
       );
     }
     // Bytes that other drafts of the same rule have reserved.
-    let versionBytes = 0;
+    let otherDraftsBytes = 0;
     for (const draft of this.#drafts) {
       if (draft === rule) continue;
       addUsage({ tenant: draft.tenant, bytes: draft.bytes }, undefined);
-      if (draft.name === name) versionBytes += draft.bytes;
+      if (draft.name === name) otherDraftsBytes += draft.bytes;
     }
     // Besides the limit for the whole node, each rule of the cluster's operator has its own limit, and a tenant has one
     // for all its rules together.
@@ -115,7 +115,7 @@ export class CompiledCapacity {
         : shareOfHeap('compiledRulesOfTenant', this.#heapLimitBytes) - tenantBytes;
     const free = Math.min(shareOfHeap('compiledRules', this.#heapLimitBytes) - totalBytes, ownFree);
     // A full node still accepts a new version that is no larger than the running one.
-    return Math.max(free, (this.#running.get(name)?.bytes ?? 0) - versionBytes, 0);
+    return Math.max(free, (this.#running.get(name)?.bytes ?? 0) - otherDraftsBytes, 0);
   }
 
   /** Reserves `bytes` for a validated rule, until it starts or `reservationMs` has passed. */

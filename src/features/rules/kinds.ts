@@ -44,21 +44,21 @@ import { readTable } from './cluster/rule-tables.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
 import { namesTenant } from '../../state/resources/api/open-document.js';
 import { isAllowedOrigin } from './cluster/tenant-rules.js';
-import type { SecretSource, TenantReach } from './fields/file-field.js';
+import type { RuleFileSettings, TenantReach } from './fields/file-field.js';
 import { toClusterName } from '../../base/tenant-names.js';
 import { withYaml } from '../../config/yaml.js';
 
-const { name: _name, ...ownFields } = ruleFields.shape;
+const { name: _name, ...fieldsWithoutName } = ruleFields.shape;
 /** A rule whose source is at most this long is compiled without yielding. */
 const shortLengthMax = 8192;
 
 /**
  * The fields of a rule that contain steps. They are in lower case, because field names are normalized for the lookup.
  */
-const stepLists: ReadonlySet<string> = new Set(['steps', 'parallel', 'else', 'escalate', 'onfailure']);
+const stepListFields: ReadonlySet<string> = new Set(['steps', 'parallel', 'else', 'escalate', 'onfailure']);
 
 /** The servers that a new rule may reach, and the heap that it may use. */
-type DraftLimits = Pick<SecretSource, 'reach' | 'heap'>;
+type DraftLimits = Pick<RuleFileSettings, 'reach' | 'heap'>;
 
 /**
  * The fields and validation of rules and receivers, for use without a node. No expression is evaluated, so a dummy
@@ -66,7 +66,7 @@ type DraftLimits = Pick<SecretSource, 'reach' | 'heap'>;
  */
 export const documentKinds = {
   rule: {
-    fields: fields(ownFields),
+    fields: fields(fieldsWithoutName),
     check: (document: ResourceDocument, extensions: RuleExtensions = {}) => {
       // Only the cluster knows which servers a tenant may reach, so all are allowed here. `reach` is still set, because
       // it marks the rule as a tenant's, and such a rule must not read environment variables.
@@ -94,9 +94,10 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
   return {
     // Resources start in stages. This stage precedes that of rules, so a receiver is ready for their first alarms.
     stage: 'storage',
-    check: (document) => void documentToSettings(document, findReach(host, document)),
+    check: (document) => void documentToSettings(document, findAllowedServers(host, document)),
     // Removing a receiver deletes its queued messages. Updating it deletes nothing.
-    findLoss: ({ before, after }) => before && toLoss(before, after === undefined ? ['any messages that wait'] : []),
+    findLoss: ({ before, after }) =>
+      before && describeLoss(before, after === undefined ? ['any messages that wait'] : []),
     start: async (initialDocument) => {
       const { name, tenant } = initialDocument;
       // A receiver starts even if the mail package is missing, because its messages must be queued and rules may depend
@@ -123,8 +124,8 @@ function createReceiverKind(host: FeatureHost): ResourceKind {
  * it immediately. A tenant gets no grace period, because its data would stay in memory without counting against any
  * quota.
  */
-function toLoss({ tenant }: ResourceDocument, texts: readonly string[]): DataLoss {
-  return { texts, limits: tenant === undefined ? {} : undefined };
+function describeLoss({ tenant }: ResourceDocument, lostData: readonly string[]): DataLoss {
+  return { texts: lostData, limits: tenant === undefined ? {} : undefined };
 }
 
 async function findRuleLoss(
@@ -133,20 +134,21 @@ async function findRuleLoss(
 ): Promise<DataLoss | undefined> {
   if (isCreated || before === undefined) return undefined;
   // The rule is removed.
-  if (after === undefined) return toLoss(before, ['its state, and any events and messages that wait']);
+  if (after === undefined) return describeLoss(before, ['its state, and any events and messages that wait']);
   const { clock } = host.parts;
   const language = { ...serveRules(host).language, ...host.options.resources, findModel: undefined };
   // Returns a fingerprint of what the rule's state means, or `undefined` for a stateless rule. A change of it resets
   // the state.
-  const readStateShape = async (document: ResourceDocument): Promise<string | undefined> => {
+  const readStateFingerprint = async (document: ResourceDocument): Promise<string | undefined> => {
     const compile = () => finishWithPauses(compileDocument(document, clock, language), createYield(clock));
     const { role, plan } = await withYaml(clock, document.source, compile);
     return role && `${role.name} ${plan.shape}`;
   };
-  const stateShape = await readStateShape(before);
-  const texts = stateShape === undefined || stateShape === (await readStateShape(after)) ? [] : ['its state'];
+  const oldFingerprint = await readStateFingerprint(before);
+  const lostData =
+    oldFingerprint === undefined || oldFingerprint === (await readStateFingerprint(after)) ? [] : ['its state'];
   const dropsQueuedMessages = findNotifySteps(before.texts).length > 0 && findNotifySteps(after.texts).length === 0;
-  return toLoss(before, dropsQueuedMessages ? [...texts, 'any messages that wait'] : texts);
+  return describeLoss(before, dropsQueuedMessages ? [...lostData, 'any messages that wait'] : lostData);
 }
 
 /**
@@ -160,7 +162,7 @@ function findDependencies({ texts, tenant }: ResourceDocument): readonly string[
 /** Returns the fields of each `notify` step in a rule, at any depth. */
 function findNotifySteps(part: unknown): readonly unknown[] {
   if (typeof part !== 'object' || part === null || part instanceof Uint8Array) return [];
-  const inner = Object.entries(part).filter(([field]) => Array.isArray(part) || stepLists.has(simplify(field)));
+  const inner = Object.entries(part).filter(([field]) => Array.isArray(part) || stepListFields.has(simplify(field)));
   return [readField(part, 'notify') ?? [], ...inner.map(([, one]) => findNotifySteps(one))].flat();
 }
 
@@ -186,7 +188,7 @@ export function createRuleKind(
     // A draft reserves heap while it compiles, and is rejected if the compiled rules of this node would need too much.
     const draft = document.isDraft === true ? capacity.open(document) : undefined;
     try {
-      const limits = { reach: findReach(node, document), heap: draft?.heap };
+      const limits = { reach: findAllowedServers(node, document), heap: draft?.heap };
       // Only drafts are checked against product models. A stored rule must start even if its products have changed.
       const findModel = draft && served.language.findModel;
       const language = { ...served.language, findModel, steps, functions, expressionStepsMax };
@@ -208,11 +210,12 @@ export function createRuleKind(
     },
     start: async (initialDocument) => {
       // No closure may capture `initialDocument`, because that would retain the compiled first version.
-      let newest = initialDocument;
+      let newestDocument = initialDocument;
       let mailError = await findMailError(findNotifySteps(initialDocument.texts));
       const { tenant } = initialDocument;
       const unwatch = tenant === undefined ? undefined : limitTenantMemory(node, tenant);
-      const openTable: RuleHost['openTable'] = async (name, _file, _onChange, key) => tableOf(newest, name, key);
+      const openTable: RuleHost['openTable'] = async (name, _file, _onChange, key) =>
+        tableOf(newestDocument, name, key);
       const overrides = { tenant, openTable };
       const started = await startRunner(node, [ruleOf(initialDocument)], {}, overrides).catch((error: unknown) => {
         unwatch?.();
@@ -221,12 +224,12 @@ export function createRuleKind(
       capacity.onRunning(initialDocument, ruleOf(initialDocument).heapBytes);
       const compatibility = await watchCompatibility(node, initialDocument);
       const findError = (): string | undefined =>
-        mailError ?? compatibility.trouble() ?? started.runner.findTenantError();
+        mailError ?? compatibility.findMismatch() ?? started.runner.findTenantError();
       served.errorSources.set(started.runner, () => findError() ?? started.runner.findTenantHint());
       return {
         trouble: findError,
         update: async (document) => {
-          newest = document;
+          newestDocument = document;
           capacity.onRunning(document, ruleOf(document).heapBytes);
           await started.runner.replace(ruleOf(document));
           await compatibility.update(document);
@@ -237,8 +240,8 @@ export function createRuleKind(
         // handed over to them instead of being deleted.
         stop: (reason) => {
           compatibility.stop();
-          capacity.onStopped(newest);
-          const isDeleted = reason === 'removed' && !exists(`rule/${newest.name}`);
+          capacity.onStopped(newestDocument);
+          const isDeleted = reason === 'removed' && !exists(`rule/${newestDocument.name}`);
           return started.stop(isDeleted ? 'deleted' : reason).finally(unwatch);
         },
       };
@@ -250,17 +253,20 @@ export function createRuleKind(
  * Returns the servers that a tenant's new rule may reach. Stored rules are not checked: they still start after the
  * operator has disallowed a server, and only that step fails.
  */
-function findReach({ parts }: HostNode, { tenant, isDraft, source }: ResourceDocument): TenantReach | undefined {
+function findAllowedServers(
+  { parts }: HostNode,
+  { tenant, isDraft, source }: ResourceDocument,
+): TenantReach | undefined {
   if (tenant === undefined || isDraft !== true) return undefined;
   const tenantRecord = parts.access.findTenant(tenant);
-  let isOfOperator: boolean | undefined;
+  let isFromOperator: boolean | undefined;
   // The operator may add a server to `allowedOrigins` in the same commit as the rule, and `tenantRecord` does not show
   // that yet. A document from the operator, which is recognized by its field `tenant`, may therefore name any server.
   return {
     allowsServer: (url) =>
       tenantRecord === undefined ||
       isAllowedOrigin(tenantRecord.allowedOrigins ?? [], url) ||
-      (isOfOperator ??= namesTenant(source)),
+      (isFromOperator ??= namesTenant(source)),
   };
 }
 

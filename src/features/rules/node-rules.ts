@@ -49,7 +49,7 @@ export async function startRules(
   options: RuleOptions = {},
 ): Promise<NodeRules> {
   checkRunning(node);
-  readFields(optionFields, options, { of: 'startRules' });
+  readFields(optionFields, options, { ownerName: 'startRules' });
   const { parts } = node;
   const [rules, { startRunner }] = await Promise.all([
     compileFiles(files, node, options, (warning) =>
@@ -90,7 +90,7 @@ async function compileFiles(
   extensions: RuleExtensions,
   warn?: (warning: string) => void,
 ): Promise<readonly CompiledRule[]> {
-  readFields(filesField, files, { of: 'startRules', path: ['files'] });
+  readFields(filesField, files, { ownerName: 'startRules', path: ['files'] });
   // The libraries for YAML and CEL are loaded only by nodes that have rules.
   const [{ compileRules }, { combineRuleFileErrors }, { findYamlWarnings }] = await Promise.all([
     import('./rule-compiler.js'),

@@ -79,7 +79,7 @@ const alarmFlags = fields({ by: flag('--by <NAME>', 'who does it (default: the u
 /**
  * The rule and alarm operations of the command line, the HTTP API and the built-in services. In each declaration,
  * `right` is the required permission, `wire` the service method, and `tenants` translates the names for a tenant's
- * call. `answer` handles an HTTP request, `relay` calls the service method for a command that uses a login, and
+ * call. `handleHttp` handles an HTTP request, `relay` calls the service method for a command that uses a login, and
  * `differs` says how the HTTP endpoint differs from the commands.
  */
 export const operations = [
@@ -91,7 +91,7 @@ export const operations = [
     wire: list,
     tenants: rulesOfTenant,
     http: 'GET /api/rules',
-    answer: async (input, request) => redactForCaller(await request.invoke(list, input), request),
+    handleHttp: async (input, request) => redactForCaller(await request.invoke(list, input), request),
     relay: async (input, request) => redactForCaller(await request.call(input), request),
     commands: ['rule ls'],
   }),
@@ -116,7 +116,7 @@ export const operations = [
     wire: info,
     tenants: { input: toClusterRule, output: findOwnInfo },
     http: 'GET /api/rules/info',
-    answer: async (input, request) => redactForCaller(await request.invoke(info, input), request),
+    handleHttp: async (input, request) => redactForCaller(await request.invoke(info, input), request),
     relay: async (input, request) => redactForCaller(await request.call(input), request),
     cli: {
       usage: 'rule info <name> [key]',
@@ -160,7 +160,7 @@ export const operations = [
     tenants: { input: toClusterRule, output: unchanged },
     http: 'GET /api/rules/live',
     events: 'The events `activity`, `left-out` and `failed`',
-    answer: followRule,
+    handleHttp: followRule,
     relay: (input, { items, caller }) => {
       caller.require('manage', 'rules');
       return items(input);
@@ -218,7 +218,7 @@ export const operations = [
     summary: 'show what rule YAML would change',
     http: 'POST /api/rules/diff',
     tenants: 'by-view',
-    answer: diffRules,
+    handleHttp: diffRules,
   }),
   defineOperation({
     ...manage,
@@ -227,7 +227,7 @@ export const operations = [
     http: 'POST /api/rules/apply',
     tenants: 'by-view',
     recorded: { isCommit: true },
-    answer: async (input, request) => {
+    handleHttp: async (input, request) => {
       await diffRules(input, request);
       return commit(request, apply, toSources(input, request.caller));
     },
@@ -247,7 +247,7 @@ export const operations = [
     tenants: alarmsOfTenant,
     http: 'GET /api/alarms',
     right: ['view', 'alarms'],
-    answer: (query, { node, caller, invoke }) =>
+    handleHttp: (query, { node, caller, invoke }) =>
       nodesOf(node.rpc, alarms).length > 0
         ? listInScope(query, caller, (one) => invoke(listAlarms, one))
         : toNoAlarms(node),
@@ -280,7 +280,7 @@ export const operations = [
     summary: 'acknowledge an alarm, which stops its reminders and escalations',
     wire: acknowledge,
     tenants: alarmOfTenant,
-    answer: (input, request) => changeInScope(acknowledge, input, request),
+    handleHttp: (input, request) => changeInScope(acknowledge, input, request),
     relay: (input, request) => changeInScope(acknowledge, input, request),
     http: 'POST /api/alarms/acknowledge',
     cli: { usage: 'alarm ack <rule> <key>', flags: alarmFlags, send: withUser, lines: (alarm) => alarmToLine(alarm) },
@@ -290,7 +290,7 @@ export const operations = [
     summary: 'clear an alarm manually',
     wire: clear,
     tenants: alarmOfTenant,
-    answer: (input, request) => changeInScope(clear, input, request),
+    handleHttp: (input, request) => changeInScope(clear, input, request),
     relay: (input, request) => changeInScope(clear, input, request),
     http: 'POST /api/alarms/clear',
     cli: { usage: 'alarm clear <rule> <key>', flags: alarmFlags, send: withUser, lines: (alarm) => alarmToLine(alarm) },

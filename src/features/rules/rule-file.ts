@@ -6,13 +6,13 @@ import type { ReportError } from '../../expression/api.js';
 import { ExpressionCompiler } from '../../expression/expression-compiler.js';
 import { findExample, ruleExample } from './check/field-examples.js';
 import { type FindModel, ModelCheck } from './check/model-check.js';
-import { FileField, type SecretSource } from './fields/file-field.js';
+import { FileField, type RuleFileSettings } from './fields/file-field.js';
 import { findChild, positionOfTag, scalarsOf, textOf } from './fields/yaml-nodes.js';
 import type { RuleFault } from './rule-file-error.js';
 import { type CompiledRule, RuleReader, type RuleReaderDeps } from './rule-reader.js';
 
 /** A rule file: its name, which appears in error messages, and its content. */
-export interface RuleSource extends SecretSource {
+export interface RuleSource extends RuleFileSettings {
   readonly file: string;
   readonly text: string;
   /**
@@ -99,7 +99,7 @@ export class RuleFile {
     const { findModel } = this.#scope;
     const report = this.#report;
     if (findModel !== undefined) yield* new ModelCheck(findModel, document, report).check(node);
-    const scope = { document, report, expressions, patterns: [], secrets: this.#source };
+    const scope = { document, report, expressions, patterns: [], fileSettings: this.#source };
     const rule = new FileField(scope, { node, offset: node.range[0], name: '' });
     return yield* new RuleReader({ ...this.#scope, file, report, warn }).read(rule, otherFields);
   }
@@ -123,7 +123,7 @@ export class RuleFile {
     const { lineStarts } = document.lines;
     const lines = new Set<number>();
     for (const { pos, message, code } of document.tree.errors) {
-      const place = document.placeAt(pos[0]);
+      const place = document.positionAt(pos[0]);
       const line = document.text.slice(lineStarts[place.line - 1], lineStarts[place.line]).slice(0, 1000);
       // Detect the usual causes: a value that begins with `!`, text after a quoted string, or an unquoted `: ` or
       // `{...}`.

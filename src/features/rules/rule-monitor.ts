@@ -35,12 +35,12 @@ interface MonitorDeps {
   readonly logger: Logger;
   readonly host?: {
     /** The node's health warnings. */
-    readonly concerns?: Pick<NodeHealth, 'raise' | 'addCheck'>;
+    readonly health?: Pick<NodeHealth, 'raise' | 'addCheck'>;
     readonly logAtDevice?: (device: string, text: string) => void;
   };
 }
 
-interface Failures {
+interface FailureStats {
   /** Detects that many recent events have failed before their actions. */
   readonly events: FailureStreak;
   /** Detects that many recent actions have failed. */
@@ -48,9 +48,9 @@ interface Failures {
   /** The topics whose last event the alarm could not evaluate. */
   readonly topics: FailingTopics;
   /** Limits the errors that are written to the node's log. */
-  readonly causes: WarningLimit;
+  readonly errorLogLimit: WarningLimit;
   /** Limits the messages that are written to the logs of devices. */
-  readonly devices: WarningLimit;
+  readonly deviceLogLimit: WarningLimit;
   readonly removeCheck: Unlisten | undefined;
 }
 
@@ -70,7 +70,7 @@ const namedMax = 5;
  * Size limits of the last failure that a tenant's rule retains. A tenant can have many rules, and controls the size of
  * their events.
  */
-const tenantFailure = { valueBytesMax: 16_384, charactersMax: 2000 };
+const tenantFailureLimits = { valueBytesMax: 16_384, charactersMax: 2000 };
 
 /**
  * Allows each message once per `warnEveryMs`, and at most `perMinute` messages per minute. A message that the rate
@@ -115,11 +115,11 @@ export class RuleMonitor {
   /** The last field that an event was missing, such as `value.properties.t`. */
   missingField: string | undefined = undefined;
   readonly #rule: string;
-  #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
+  #clockResetWarnings: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
   /** Limits the warnings about late readings. */
   #lateWarningLimit: WarningLimit | undefined;
   #evictionLog: LimitedLog | undefined;
-  #fullLog: LimitedLog | undefined;
+  #refusalLog: LimitedLog | undefined;
   #lostLog: LimitedLog | undefined;
   #mayHaveLostLog: LimitedLog | undefined;
   /** Number of events that were dropped for lack of capacity. */
@@ -131,7 +131,7 @@ export class RuleMonitor {
   /** Number of outputs. Unlike `counters.out`, it is not decremented when an action fails. */
   #outputCount = 0;
   /** The failure statistics of the current version, created at its first failure. */
-  #failures: Failures | undefined;
+  #failures: FailureStats | undefined;
   /** True once the current version has evaluated an event successfully. */
   #hasEvaluated = false;
   #isStopped = false;
@@ -229,7 +229,7 @@ export class RuleMonitor {
     const text = `the present state cannot be read, so alarms may be missing; the rule retries: ${withoutCode(errorText(error))}`;
     this.lastError = { timeMs: this.#deps.clock.wallMs(), message: text };
     logger.warn('a rule cannot read the present state, and retries', { rule: this.#rule, error });
-    const clearWarning = (findTenant(this.#rule) === undefined ? host?.concerns : undefined)?.raise({
+    const clearWarning = (findTenant(this.#rule) === undefined ? host?.health : undefined)?.raise({
       check: 'rule',
       kind: 'at-risk',
       subject: `start of rule ${this.#rule}`,
@@ -288,8 +288,8 @@ export class RuleMonitor {
     this.counters.actionsFailed += 1;
     // A nested step wraps the error to prepend its path.
     const isQueued = [error, readField(error, 'cause')].some((one) => one instanceof Error && queuedErrors.has(one));
-    const isCounted = message !== undefined && !isQueued && !isReplaced;
-    if (isCounted) this.#ensureFailures().actions.add(this.#outputCount, this.#deps.clock.now());
+    const countsAsFailing = message !== undefined && !isQueued && !isReplaced;
+    if (countsAsFailing) this.#ensureFailures().actions.add(this.#outputCount, this.#deps.clock.now());
     this.report(error, message);
   }
 
@@ -373,13 +373,13 @@ export class RuleMonitor {
   onClockReset(key: string, timeMs: number): void {
     const { clock, logger } = this.#deps;
     this.counters.behind = (this.counters.behind ?? 0) + 1;
-    this.#resetClocks ??= {
+    this.#clockResetWarnings ??= {
       keys: new KeyLimit(warnEveryMs, this.#quota?.repeatTables.create() ?? warnedKeysMax),
       log: new LimitedLog(logger, clock),
     };
-    if (!this.#resetClocks.keys.take(key, clock.now())) return;
+    if (!this.#clockResetWarnings.keys.take(key, clock.now())) return;
     const fields = { rule: this.#rule, key, time: timeToText(timeMs) };
-    this.#resetClocks.log.warn(
+    this.#clockResetWarnings.log.warn(
       'the clock of a device was reset, so a rule uses the time of arrival until it is right again',
       fields,
     );
@@ -418,9 +418,9 @@ export class RuleMonitor {
     const { clock, logger, host } = this.#deps;
     const tenant = findTenant(this.#rule);
     this.#refusedCount += 1;
-    this.#fullLog ??= new LimitedLog(logger, clock, 1);
-    this.#fullLog.warn(`a rule ${why}: ${remedy}`, { rule: this.#rule, key });
-    host?.concerns?.raise({
+    this.#refusalLog ??= new LimitedLog(logger, clock, 1);
+    this.#refusalLog.warn(`a rule ${why}: ${remedy}`, { rule: this.#rule, key });
+    host?.health?.raise({
       check: 'rule',
       kind: 'lost',
       // One warning per tenant, so that its many rules do not evict other warnings.
@@ -455,18 +455,18 @@ export class RuleMonitor {
   /** Logs an error, stores it as `lastError`, and notifies the watchers if it belongs to a message. */
   report(thrown: unknown, message?: RuleMessage): void {
     const text = ClusterError.from(thrown, 'handler-failed').message;
-    const error = this.#quota === undefined ? text : copyText(text.slice(0, tenantFailure.charactersMax));
+    const error = this.#quota === undefined ? text : copyText(text.slice(0, tenantFailureLimits.charactersMax));
     // Log only an error message that was not logged recently, and the first stack trace. A broken rule fails for every
     // message, and the counter shows how often.
     const stack = this.#hasLoggedStack ? {} : findStepStack(thrown);
     const hasStack = 'handlerStack' in stack;
     this.#hasLoggedStack ||= hasStack;
-    if (this.#ensureFailures().causes.take(error, this.#deps.clock.now()) || hasStack) {
+    if (this.#ensureFailures().errorLogLimit.take(error, this.#deps.clock.now()) || hasStack) {
       this.#deps.logger.error('a rule failed', { rule: this.#rule, error, ...stack });
     }
     if (message !== undefined) this.#logAtDevice(message.topic, `failed: ${withoutCode(error)}`);
     const event =
-      message === undefined ? {} : { event: { topic: message.topic, value: this.#toRetained(message.value) } };
+      message === undefined ? {} : { event: { topic: message.topic, value: this.#limitValueSize(message.value) } };
     this.lastError = { timeMs: this.#deps.clock.wallMs(), message: error, ...event };
     if (message !== undefined) this.#notifyWatchers({ outcome: 'failed', message, error });
   }
@@ -479,7 +479,7 @@ export class RuleMonitor {
     const { host, clock } = this.#deps;
     const device = host?.logAtDevice && findTopicDevice(this.#rule, topic);
     if (device === undefined || findTenant(device) !== findTenant(this.#rule)) return;
-    if (!this.#ensureFailures().devices.take(device + text, clock.now())) return;
+    if (!this.#ensureFailures().deviceLogLimit.take(device + text, clock.now())) return;
     host?.logAtDevice?.(device, `${toOwnName(this.#rule)} ${text}`);
   }
 
@@ -487,16 +487,16 @@ export class RuleMonitor {
    * Returns the failure statistics, and creates them if necessary. Only the operator's rules get a health check,
    * because a tenant's errors must not fail the operator's `status --check`.
    */
-  #ensureFailures(): Failures {
+  #ensureFailures(): FailureStats {
     if (this.#failures !== undefined) return this.#failures;
-    const isShown = !this.#isStopped && findTenant(this.#rule) === undefined;
-    const health = isShown ? this.#deps.host?.concerns : undefined;
+    const hasHealthCheck = !this.#isStopped && findTenant(this.#rule) === undefined;
+    const health = hasHealthCheck ? this.#deps.host?.health : undefined;
     this.#failures = {
       events: new FailureStreak(),
       actions: new FailureStreak(),
       topics: new FailingTopics(this.#quota === undefined ? 10_000 : 100),
-      causes: new WarningLimit(3),
-      devices: new WarningLimit(this.#quota === undefined ? 100 : 10),
+      errorLogLimit: new WarningLimit(3),
+      deviceLogLimit: new WarningLimit(this.#quota === undefined ? 100 : 10),
       removeCheck: health?.addCheck(() => this.#findWarnings(), 'rule'),
     };
     return this.#failures;
@@ -538,8 +538,8 @@ export class RuleMonitor {
     return names.slice(0, namedMax).join(', ') + more;
   }
 
-  #toRetained(value: unknown): unknown {
-    const fits = this.#quota === undefined || toHeapBytes(value) <= tenantFailure.valueBytesMax;
+  #limitValueSize(value: unknown): unknown {
+    const fits = this.#quota === undefined || toHeapBytes(value) <= tenantFailureLimits.valueBytesMax;
     return fits ? value : '(too large to keep)';
   }
 

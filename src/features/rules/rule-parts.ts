@@ -71,7 +71,7 @@ export interface RuleVersion {
   /**
    * Evaluates an event: whether it passes `where` in a stateless rule, or which key it belongs to in a stateful one.
    */
-  readonly judge: EventEvaluator;
+  readonly evaluate: EventEvaluator;
   /** Runs the actions for an event of a stateless rule, or for an output of a stateful one. */
   readonly runActions: RunActions;
   /** `undefined` for a stateless rule without `with`. */

@@ -45,10 +45,10 @@ export function buildForOutputs(
   );
   if (rule.filters.length === 0) return actions;
   // The outcome of the event that caused an output has already been counted, so the filters get throwaway counters.
-  const graph = chain(rule, { ...context, counters: createRuleCounters() }, actions);
+  const filterChain = createFilterChain(rule, { ...context, counters: createRuleCounters() }, actions);
   return (message) =>
     findDelay(message) === undefined
-      ? runBranch(graph, message, (error) => monitor.outputFailed(error, message))
+      ? runChain(filterChain, message, (error) => monitor.outputFailed(error, message))
       : actions(message);
 }
 
@@ -64,13 +64,13 @@ export function buildForEvents(
   const { counters } = monitor;
   const context = { ...parts, rule: rule.name, key: rule.key, select: rule.plan.select, counters };
   // Events that have been counted as failed. Steps copy messages, so an event is identified by its `captures` object.
-  const failed = new WeakSet<object>();
+  const failedEvents = new WeakSet<object>();
   const actions = rule.buildActions(
     context,
     (error, message) => {
       monitor.outputFailed(error, message, isReplaced?.());
-      if (failed.has(message.captures)) return;
-      failed.add(message.captures);
+      if (failedEvents.has(message.captures)) return;
+      failedEvents.add(message.captures);
       // The event was counted as `out` before its actions ran, so move it to the outcome that it really had.
       counters.out -= 1;
       counters[findMissingField(error) === undefined ? 'failed' : 'filtered'] += 1;
@@ -103,13 +103,13 @@ function withFilters(rule: CompiledRule, context: RuleContext, monitor: RuleMoni
       else monitor.failed(error, message);
       isCounted = true;
     };
-    const { throttled } = counters;
-    const pending = runBranch(link(filters, runActions), message, fail);
+    const { throttled: throttledBefore } = counters;
+    const pending = runChain(linkFilters(filters, runActions), message, fail);
     const countIfDropped = (): void => {
       if (isCounted) return;
       // The throttle `everyMs` is the first filter and is synchronous, so if its counter has grown, it dropped this
       // event. `recordOutcome` increments that counter too, so one increment is undone.
-      const isThrottled = pending === undefined && counters.throttled > throttled;
+      const isThrottled = pending === undefined && counters.throttled > throttledBefore;
       if (isThrottled) counters.throttled -= 1;
       monitor.recordOutcome(isThrottled ? 'throttled' : 'filtered', message);
     };
@@ -118,40 +118,40 @@ function withFilters(rule: CompiledRule, context: RuleContext, monitor: RuleMoni
   };
 }
 
-function chain(rule: CompiledRule, context: RuleContext, actions: RunActions): RuleBranch {
-  return link(
+function createFilterChain(rule: CompiledRule, context: RuleContext, actions: RunActions): StepChain {
+  return linkFilters(
     rule.filters.map((create) => create(context)),
     actions,
   );
 }
 
 /** Chains the filters: each passes its messages to the next one, and the last one to the actions. */
-function link(
-  filters: readonly RuleBranch['node'][],
+function linkFilters(
+  filters: readonly StepChain['node'][],
   actions: (message: RuleMessage) => Promise<void> | undefined,
-): RuleBranch {
-  const last: RuleBranch = { node: { kind: 'actions', handle: actions }, next: undefined };
+): StepChain {
+  const last: StepChain = { node: { kind: 'actions', handle: actions }, next: undefined };
   return filters.reduceRight((next, node) => ({ node, next }), last);
 }
 
 /** A running step, linked to the step that receives its output. */
-interface RuleBranch {
+interface StepChain {
   readonly node: RuleNode;
-  readonly next: RuleBranch | undefined;
+  readonly next: StepChain | undefined;
 }
 
 /**
  * Runs a message through a step and all following steps. If a step fails, the error is reported and its message goes no
  * further. Returns a promise only if a step does, so that a synchronous rule allocates none.
  */
-function runBranch(
-  branch: RuleBranch,
+function runChain(
+  branch: StepChain,
   message: RuleMessage,
   fail: (error: ClusterError) => void,
 ): Promise<void> | undefined {
   const waits: Promise<void>[] = [];
   const onOutput = (output: RuleMessage): void => {
-    const wait = branch.next && runBranch(branch.next, output, fail);
+    const wait = branch.next && runChain(branch.next, output, fail);
     if (wait !== undefined) waits.push(wait);
   };
   let stepResult: void | Promise<void> = undefined;
@@ -160,10 +160,10 @@ function runBranch(
   } catch (error) {
     fail(ClusterError.from(error, 'handler-failed'));
   }
-  return stepResult === undefined && waits.length === 0 ? undefined : awaitBranch(stepResult, waits, fail);
+  return stepResult === undefined && waits.length === 0 ? undefined : awaitChain(stepResult, waits, fail);
 }
 
-async function awaitBranch(
+async function awaitChain(
   stepResult: void | Promise<void>,
   waits: readonly Promise<void>[],
   fail: (error: ClusterError) => void,

@@ -21,7 +21,7 @@ import { sliceFlow } from './scheduling/sliced-steps.js';
 import type { RuleScheduler } from './scheduling/rule-scheduler.js';
 import { builtInNames, ExpressionCompiler, type ExpressionScope } from '../../expression/expression-compiler.js';
 import type { SourceText, ReportError, WallClock } from '../../expression/api.js';
-import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields/plan-reader.js';
+import { PlanReader, type RuleMap, type RuleStages, stateFields } from './fields/plan-reader.js';
 import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
 import type { FileField } from './fields/file-field.js';
@@ -35,7 +35,7 @@ import { tenantSegmentsMax } from '../../base/limits.js';
 import { toClusterName } from '../../base/tenant-names.js';
 
 /** A rule that has been parsed and fully validated. */
-export interface CompiledRule extends RuleMemory {
+export interface CompiledRule extends RuleStages {
   readonly name: string;
   readonly file: string;
   /**
@@ -102,7 +102,7 @@ export interface RuleReaderDeps {
 }
 
 /** Number of steps of the rule file that are parsed between two pauses. */
-const stepsPerSlice = 25;
+const actionsPerSlice = 25;
 /**
  * Estimated heap size of a rule without its expressions and names: a fixed part, plus `bytesPerCharacter` for its YAML
  * tree.
@@ -146,13 +146,16 @@ export class RuleReader {
     if (!rule.isMap) return undefined;
     const name = this.#readName(ruleMap.required('name'));
     const deferred = new DeferredExpressions();
-    const weight = new RuleWeight(rule.scope.secrets.heap, (expected, found) => rule.refuse(expected, found));
+    const weight = new RuleWeight(rule.scope.fileSettings.heap, (expected, found) => rule.refuse(expected, found));
     const attributesReader = new AttributesReader();
     // `later` defers the compilation of expressions, and `offered` makes device attributes available to them.
-    const source = this.#readSource(rule, ruleMap, weight, { later: deferred, offered: attributesReader });
-    if (source === undefined) return undefined;
-    const { from, total, patterns } = source;
-    const scope = { expressions: source.expressions, patterns: source.written, weight };
+    const eventSource = this.#readEventSource(rule, ruleMap, weight, {
+      later: deferred,
+      optionalAttributes: attributesReader,
+    });
+    if (eventSource === undefined) return undefined;
+    const { from, total, patterns } = eventSource;
+    const scope = { expressions: eventSource.expressions, patterns: eventSource.written, weight };
     // An application may have named a custom step like a state field that a later release introduced. The custom step
     // then wins, so that field is hidden from the `PlanReader`.
     const planFields = ruleMap.map((one, fieldName) =>
@@ -167,7 +170,7 @@ export class RuleReader {
       (one) => one.name !== 'where' && (one.name !== 'everyMs' || !hasEach),
     );
     const filters = readSteps(filtersOutsidePlan, findField);
-    const flow = yield* joinSteps(readFlow(steps, findField), stepsPerSlice);
+    const flow = yield* joinSteps(readFlow(steps, findField), actionsPerSlice);
     const actions =
       findPlanField('alarm') !== undefined && findPlanField('to') === undefined
         ? [publishAlarm(name), ...flow.actions]
@@ -175,13 +178,13 @@ export class RuleReader {
     if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
     const { budget, meter } = scope.expressions;
     const meteredFlow = budget === undefined ? { ...flow, actions } : meterFlow({ ...flow, actions }, budget);
-    if (!weight.add(baseBytes + bytesPerCharacter * sourceOf(rule).length + deferred.heapBytes)) return undefined;
+    if (!weight.add(baseBytes + bytesPerCharacter * yamlOf(rule).length + deferred.heapBytes)) return undefined;
     yield* deferred.finish();
-    const hasProgramFilter = usesProgramFilter(filtersOutsidePlan, findField);
-    const memory = reader.finish(name, mayReadValue(flow, hasProgramFilter), flow.escalateMs);
-    const warningInput = { node: rule.node, patterns, plan: memory.plan, hasKeys: hasKeys(memory) };
+    const hasCustomFilter = usesCustomFilter(filtersOutsidePlan, findField);
+    const stages = reader.finish(name, mayReadValue(flow, hasCustomFilter), flow.escalateMs);
+    const warningInput = { node: rule.node, patterns, plan: stages.plan, hasKeys: hasKeys(stages) };
     return {
-      ...memory,
+      ...stages,
       name,
       file,
       from,
@@ -191,13 +194,13 @@ export class RuleReader {
       filters: budget === undefined ? filters : filters.map((create) => meterFilter(create, budget)),
       budget,
       meter,
-      mayWait: outlastsOutputs(flow) || hasProgramFilter,
+      mayWait: outlastsOutputs(flow) || hasCustomFilter,
       capturesOf: createCaptureReader(patterns),
       attributes: attributesReader.finish(patterns, flow.names, this.#deps.report),
       buildActions: (context, fail, scheduler) =>
         buildFlow(scheduler && meter ? sliceFlow(meteredFlow, scheduler, meter) : meteredFlow, context, fail),
       heapBytes: weight.bytes,
-      text: sourceOf(rule),
+      text: yamlOf(rule),
       explainWhere: explainCondition(findPlanField('where')?.node, reader.eventExpressions),
       findWarnings: () => [
         ...findRuleWarnings({
@@ -228,30 +231,30 @@ export class RuleReader {
    * Reads the source of the events, and creates an expression compiler with its captures. Returns `undefined` if the
    * patterns are too large.
    */
-  #readSource(
+  #readEventSource(
     rule: FileField,
     ruleMap: RuleMap,
     weight: RuleWeight,
-    parts: Pick<ExpressionScope, 'later' | 'offered'>,
+    parts: Pick<ExpressionScope, 'later' | 'optionalAttributes'>,
   ) {
     const { steps } = this.#deps;
     const isScheduled = ruleMap.optional('at') !== undefined && !Object.hasOwn(steps, 'at');
     const from = isScheduled ? [] : readFrom(ruleMap.required('from'));
-    const written = this.#validatePatterns(rule, from, weight);
-    if (written === undefined) return undefined;
-    const total = Object.hasOwn(steps, 'total') ? undefined : readTotal(ruleMap, written);
+    const patternTexts = this.#validatePatterns(rule, from, weight);
+    if (patternTexts === undefined) return undefined;
+    const total = Object.hasOwn(steps, 'total') ? undefined : readTotal(ruleMap, patternTexts);
     if (total !== undefined) {
       const expressions = this.#createCompiler([], [], true, { later: parts.later });
-      return { from: [], total, written, patterns: [], expressions };
+      return { from: [], total, written: patternTexts, patterns: [], expressions };
     }
-    const patterns = written.flatMap((text) => parsePattern(text));
+    const patterns = patternTexts.flatMap((text) => parsePattern(text));
     const expressions = this.#createCompiler(from, patterns, isScheduled, parts);
-    return { from: from.map(({ text }) => text), total, written, patterns, expressions };
+    return { from: from.map(({ text }) => text), total, written: patternTexts, patterns, expressions };
   }
 
   #readName(field: FileField): string {
     const { report, names, file } = this.#deps;
-    const name = field.placed(expectedOf(ruleFields.shape.name));
+    const name = field.readSourceText(expectedOf(ruleFields.shape.name));
     if (name === undefined) return '';
     const text = toClusterName(this.#deps.tenant, name.text);
     if (!/^[A-Za-z0-9][\w.-]{0,62}$/.test(text)) {
@@ -271,15 +274,15 @@ export class RuleReader {
   #validatePatterns(rule: FileField, from: readonly SourceText[], weight: RuleWeight): readonly string[] | undefined {
     const valid = from.filter((placed) => this.#isPattern(placed));
     let segments = 0;
-    for (const placed of rule.scope.secrets.reach === undefined ? [] : valid) {
+    for (const placed of rule.scope.fileSettings.reach === undefined ? [] : valid) {
       segments += countPatternSegments(placed.text);
       if (segments <= tenantSegmentsMax) continue;
       const expected = `patterns with at most ${tenantSegmentsMax} segments, with all alternatives; use wildcards`;
       this.#deps.report(placed.place(0), expected, `${segments} or more`);
       return undefined;
     }
-    const written = valid.map(({ text }) => text);
-    return reservePatternMemory(rule, weight, written) ? written : undefined;
+    const patternTexts = valid.map(({ text }) => text);
+    return reservePatternMemory(rule, weight, patternTexts) ? patternTexts : undefined;
   }
 
   #isPattern(placed: SourceText): boolean {
@@ -297,15 +300,15 @@ export class RuleReader {
   #createCompiler(
     from: readonly SourceText[],
     patterns: readonly TopicPattern[],
-    isScheduled: boolean,
-    parts: Pick<ExpressionScope, 'later' | 'offered'>,
+    hasOwnEvents: boolean,
+    parts: Pick<ExpressionScope, 'later' | 'optionalAttributes'>,
   ): ExpressionCompiler {
     const { report, clock, functions, warn, tenant } = this.#deps;
     const budget = tenant === undefined ? undefined : Budget.of(clock, tenant);
     const meter = tenant === undefined ? new WorkMeter(this.#deps.expressionStepsMax) : undefined;
     // Without a valid pattern the captures are unknown. Expressions then accept every name, because follow-up errors
     // would hide the first one.
-    const captures = patterns.length === 0 && !isScheduled ? undefined : this.#readCaptures(patterns, from);
+    const captures = patterns.length === 0 && !hasOwnEvents ? undefined : this.#readCaptures(patterns, from);
     return new ExpressionCompiler({ captures, functions, clock, warn, budget, meter, ...parts }, report);
   }
 
@@ -328,7 +331,7 @@ export class RuleReader {
  */
 function reservePatternMemory(rule: FileField, weight: RuleWeight, patterns: readonly string[]): boolean {
   const count = countPatterns(patterns);
-  if (rule.scope.secrets.reach === undefined || count <= patternsMax) {
+  if (rule.scope.fileSettings.reach === undefined || count <= patternsMax) {
     return weight.add(weighPatterns(patterns) + count * bytesPerRow);
   }
   rule.refuse(patternsAdvice, String(count));
@@ -339,7 +342,7 @@ function reservePatternMemory(rule: FileField, weight: RuleWeight, patterns: rea
  * True if the rule keeps state per key. Only a stateful rule has a `role`, which is the name under which its state is
  * placed on nodes.
  */
-function hasKeys({ each, role }: RuleMemory): boolean {
+function hasKeys({ each, role }: RuleStages): boolean {
   return each !== undefined && role !== undefined;
 }
 
@@ -353,11 +356,11 @@ function toText(valueOf: RuleValue | undefined): RuleValue<string> | undefined {
 
 function readFrom(field: FileField): SourceText[] {
   const what = expectedOf(ruleFields.shape.from);
-  return field.items(what).flatMap((item) => item.placed(what) ?? []);
+  return field.items(what).flatMap((item) => item.readSourceText(what) ?? []);
 }
 
 /** Returns the YAML source of a rule's document, including its comments. */
-function sourceOf({ node, scope }: FileField): string {
+function yamlOf({ node, scope }: FileField): string {
   const [start = 0, , end = 0] = node?.range ?? [];
   const { text } = scope.document;
   return text.slice(text.lastIndexOf('\n---', start) + 1, findCommentsEnd(text, end)).replace(/^---\s*?\n/, '');
@@ -381,7 +384,7 @@ function isUsed({ name, step }: NamedStep, field: RuleMap['optional']): boolean 
   return field(name) !== undefined || step.default !== undefined;
 }
 
-function usesProgramFilter(filters: readonly NamedStep[], field: RuleMap['optional']): boolean {
+function usesCustomFilter(filters: readonly NamedStep[], field: RuleMap['optional']): boolean {
   return filters.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none');
 }
 
@@ -390,8 +393,8 @@ function usesProgramFilter(filters: readonly NamedStep[], field: RuleMap['option
  * directly. So can any step with a `name`, because the variable of that name gets the step's result, and the result of
  * a filter or a delay is the unchanged value.
  */
-function mayReadValue({ hasProgramStep, names }: FlowPlan, hasProgramFilter: boolean): boolean {
-  return hasProgramFilter || hasProgramStep || names.length > 0;
+function mayReadValue({ hasCustomStep: hasProgramStep, names }: FlowPlan, hasCustomFilter: boolean): boolean {
+  return hasCustomFilter || hasProgramStep || names.length > 0;
 }
 
 /** The implicit action of an alarm without `to`: it publishes the alarm on its default topic. */

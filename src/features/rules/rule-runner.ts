@@ -29,7 +29,7 @@ export class RuleRunner implements Startable {
   #stopping: Promise<void> | undefined;
 
   constructor(deps: RuleRunnerDeps, rules: readonly CompiledRule[], options: RuleRunnerOptions = {}) {
-    const settings = read(runnerFields, options, { of: 'startRules', allowsUnknown: true });
+    const settings = read(runnerFields, options, { ownerName: 'startRules', allowsUnknown: true });
     this.#rules = rules.map((rule) => new RunningRule(deps, rule, settings));
   }
 

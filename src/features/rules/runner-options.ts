@@ -29,7 +29,7 @@ export interface RuleRunnerDeps {
    * True if the node runs without replication (`copies`). Its rules accept reports from nodes that have it, but store
    * nothing extra for them.
    */
-  readonly isPlain?: boolean;
+  readonly isUnreplicated?: boolean;
   /**
    * True if the node has replication. The state of a rule is then strict by default: a key never has two owners, and is
    * unavailable without a majority.

@@ -126,14 +126,14 @@ export class RunningRule {
    * True if the rule cannot accept another event now. A stateful rule always can, because its outbox limits its
    * actions.
    */
-  readonly #isFull = (): boolean => this.#processor.kind === 'stateless' && this.#processor.isFull;
+  readonly #isAtConcurrencyLimit = (): boolean => this.#processor.kind === 'stateless' && this.#processor.isFull;
   readonly #removalTarget = () => ({ keyed: this.keyed, removed: this.#version.removed });
 
   constructor(deps: RuleRunnerDeps, rule: CompiledRule, options: RunnerSettings) {
     const quota = rule.budget && TenantQuota.of(rule.budget);
-    const removed = new RemovedDevices(rule);
+    const deviceKeys = new RemovedDevices(rule);
     // A placeholder: no event arrives before the first `run`.
-    this.#version = { rule, removed, joins: undefined, judge: () => false, runActions: () => undefined };
+    this.#version = { rule, removed: deviceKeys, joins: undefined, evaluate: () => false, runActions: () => undefined };
     this.monitor = new RuleMonitor(rule.name, deps, quota);
     this.messages = new RuleMessages(rule.name, deps, this.monitor);
     this.#parts = {
@@ -185,7 +185,7 @@ export class RunningRule {
     if (replication.kind === 'standalone') return;
     await replication.sink.use(
       next,
-      replication.kind === 'replicated' ? this.#listRoles().map(({ role }) => role) : [],
+      replication.kind === 'replicated' ? this.#listKeyedStores().map(({ role }) => role) : [],
     );
   }
 
@@ -222,7 +222,7 @@ export class RunningRule {
     await tenancy.queue.drain(isDeleted ? 0 : drainMs);
     if (isDeleted) await this.messages.stop(true);
     const clearing = isDeleted ? alarmEnds.run(this.keyed, this.#version.removed) : undefined;
-    const shutdowns = this.#listRoles().map((role) =>
+    const shutdowns = this.#listKeyedStores().map((role) =>
       isDeleted ? role.erase() : role.leave(drainMs, reason === 'removed'),
     );
     await Promise.all([clearing, ...shutdowns]);
@@ -240,7 +240,7 @@ export class RunningRule {
 
   stats(): RuleStats {
     const { counters, lastError, note, missingField, lacksFields } = this.monitor;
-    const [keyed] = this.#listRoles();
+    const [keyed] = this.#listKeyedStores();
     const { name, file } = this.rule;
     const state = keyed && { keys: keyed.state.store.size, alarms: keyed.alarmCount, pending: keyed.state.outbox.size };
     const stats = { name, file, counters: { ...counters }, lastError, paused: this.#isPaused, state, note };
@@ -248,7 +248,7 @@ export class RunningRule {
   }
 
   lags(): readonly PartialLag[] {
-    return this.#listRoles().flatMap(({ state }): PartialLag[] => {
+    return this.#listKeyedStores().flatMap(({ state }): PartialLag[] => {
       const waiting = state.outbox.size;
       if (waiting === 0) return [];
       return [{ kind: 'rule', name: this.rule.name, waiting, findOldestMs: () => state.findOldestMs() }];
@@ -263,7 +263,7 @@ export class RunningRule {
    */
   readonly #receive: TakeEvent = (event, id, isOwn) =>
     this.#attributes && !this.#isPaused
-      ? this.#attributes.admit(this.#schedule, event, id, isOwn)
+      ? this.#attributes.addToNewEvent(this.#schedule, event, id, isOwn)
       : this.#schedule(event, id, isOwn);
 
   /**
@@ -280,7 +280,7 @@ export class RunningRule {
   /** Stage 3. Loads any attributes that a newer version needs. */
   readonly #completeAttributes: TakeEvent = (event, id, isOwn) =>
     this.#attributes && !this.#isPaused
-      ? this.#attributes.complete(this.#process, event, id, isOwn)
+      ? this.#attributes.addToAcceptedEvent(this.#process, event, id, isOwn)
       : this.#process(event, id, isOwn);
 
   /** Stages 4 and 5. An acknowledged event is rejected here if the tenant is out of steps. */
@@ -298,13 +298,13 @@ export class RunningRule {
   /** Stage 4. If an expression fails, the failure is counted and the event is still acknowledged. */
   #evaluate(busEvent: BusEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
     const { monitor } = this;
-    const { rule, judge } = this.#version;
+    const { rule, evaluate } = this.#version;
     let event: RuleEvent | undefined;
     let verdict: Verdict | Promise<Verdict>;
     try {
       // Most events fail `where`, so avoid allocating a message for them.
       if (!rule.isWhereFirst || monitor.watchers.size > 0) event = this.#toEvent(busEvent);
-      verdict = judge(busEvent, event);
+      verdict = evaluate(busEvent, event);
       if (verdict === false) return monitor.recordOutcome('filtered', event ?? busEvent);
       event ??= this.#toEvent(busEvent);
     } catch (error) {
@@ -373,11 +373,17 @@ export class RunningRule {
   #createTenancy(clock: Clock, quota: TenantQuota | undefined): Tenancy {
     const { monitor } = this;
     if (quota === undefined) {
-      const deps = { clock, monitor, cancel: this.#cancel, isFull: this.#isFull, take: this.#completeAttributes };
+      const deps = {
+        clock,
+        monitor,
+        cancel: this.#cancel,
+        isFull: this.#isAtConcurrencyLimit,
+        take: this.#completeAttributes,
+      };
       return { kind: 'operator', queue: new EventGate(deps, must(this.rule.meter, 'the meter of a rule')) };
     }
     const mayRun = (): boolean => {
-      if (quota.budget.isLowFor('event') || this.#isFull()) return false;
+      if (quota.budget.isLowFor('event') || this.#isAtConcurrencyLimit()) return false;
       // `hasBusySteps` is true while the running actions of the tenant use much of their memory quota.
       return this.#processor.kind === 'stateful' || !quota.hasBusySteps(this.#processor.runningCount);
     };
@@ -386,11 +392,11 @@ export class RunningRule {
     return { kind: 'tenant', quota, queue, openEvents: new OpenEvents(clock, quota) };
   }
 
-  #createReplication({ sinks, clock, isPlain }: RuleRunnerDeps, quota: TenantQuota | undefined): Replication {
+  #createReplication({ sinks, clock, isUnreplicated }: RuleRunnerDeps, quota: TenantQuota | undefined): Replication {
     if (sinks === undefined) return { kind: 'standalone' };
     const sink = new RuleSink(sinks, this.rule.name, this.#receive, quota?.idTables.create(clock));
     // Without replication, the rule still accepts acknowledged events from nodes that have it.
-    if (isPlain === true) return { kind: 'unreplicated', sink };
+    if (isUnreplicated === true) return { kind: 'unreplicated', sink };
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     const deps = { sinks, clock, cancel: this.#cancel, tenant: quota?.budget.tenant, refused };
     return { kind: 'replicated', sink, createOutputs: (openSteps) => new OutputTracker(deps, openSteps) };
@@ -412,7 +418,7 @@ export class RunningRule {
    * Returns the rule's replicated stores: its state, and the stored events of its stateless versions. Each has a
    * `role`, the name under which its keys are assigned to nodes.
    */
-  #listRoles(): readonly KeyedRule[] {
+  #listKeyedStores(): readonly KeyedRule[] {
     return [this.keyed, this.#stateless.storedRole].filter((role) => role !== undefined);
   }
 
@@ -449,15 +455,15 @@ export class RunningRule {
     const keepsState = this.keyed === oldState;
     // Active alarms survive only if the state stays and the new version has an alarm too. Otherwise they are cleared.
     // That begins before the old lookups (`with`) are closed, because reading the alarms needs them.
-    const alarmState = next.plan.alarm && this.keyed;
-    const clearing = alarmEnds.run(alarmState === oldState ? undefined : oldState, old.removed, alarmState);
+    const nextAlarmState = next.plan.alarm && this.keyed;
+    const clearing = alarmEnds.run(nextAlarmState === oldState ? undefined : oldState, old.removed, nextAlarmState);
     this.#closeJoins(joins);
     const evaluate = createEventEvaluator(
       next,
       joins,
       tenancy.kind === 'operator' ? tenancy.queue.use(next) : undefined,
     );
-    this.#version = { rule: next, judge: evaluate, runActions, joins, removed: new RemovedDevices(next) };
+    this.#version = { rule: next, evaluate: evaluate, runActions, joins, removed: new RemovedDevices(next) };
     this.#stateless.switchTo(this.#version);
     this.#switchAttributes(old.rule, next);
     monitor.forgetFailures();
@@ -472,16 +478,16 @@ export class RunningRule {
   #switchAttributes(old: CompiledRule, next: CompiledRule): void {
     if (this.#attributes === undefined && next.attributes.names.length > 0) {
       const quota = findQuota(this.#parts);
-      const lease = must(ruleHostOf(this.#parts).openFacts?.(quota), 'a host that knows devices');
+      const lease = must(ruleHostOf(this.#parts).openAttributes?.(quota), 'a host that knows devices');
       this.#attributes = new RuleAttributes({
         ...this.#parts.deps,
         monitor: this.monitor,
         quota,
-        lease,
-        isFull: this.#isFull,
+        cacheLease: lease,
+        isFull: this.#isAtConcurrencyLimit,
       });
     }
-    this.#attributes?.use(next, hasSameTopics(old, next));
+    this.#attributes?.switchToVersion(next, hasSameTopics(old, next));
   }
 
   #switchInputs(old: Processor, cluster: RuleCluster | undefined): void {
@@ -522,13 +528,13 @@ export class RunningRule {
    * versions.
    */
   #updateSubscriptions(): void {
-    const { deps, options: limits, monitor } = this.#parts;
+    const { deps, options: runnerSettings, monitor } = this.#parts;
     const { bus } = deps;
     const { name, from, placement, joins, plan } = this.rule;
     const options: SubscribeOptions = {
       id: `rule ${name}`,
-      concurrencyMax: limits.concurrencyMax,
-      queueMax: limits.queueMax,
+      concurrencyMax: runnerSettings.concurrencyMax,
+      queueMax: runnerSettings.queueMax,
       overflow: 'drop-oldest',
       onDropped: (count) => monitor.lost(count, 'its queue was full'),
       onGap: ({ node, from: first, to: last }) =>

@@ -87,10 +87,10 @@ export class StatefulProcessor {
       // correctness to availability, then assumes that there is a backlog, and any other rule assumes that there is
       // none.
       hasBacklog: () => sink !== undefined && (sink.hasBacklog ?? (strict && version().rule.from.length > 0)),
-      findTimeMs: (id) => sink?.findTimeMs(id),
-      holdsTaken: () => attributes()?.holdsTaken === true,
-      complete: (forwarded) =>
-        attributes() === undefined ? forwarded.event : attributes()?.completeForwarded(forwarded, this.keyed),
+      findBacklogTimeMs: (id) => sink?.findTimeMs(id),
+      hasEventsAwaitingAttributes: () => attributes()?.holdsTaken === true,
+      addAttributes: (forwarded) =>
+        attributes() === undefined ? forwarded.event : attributes()?.addToForwardedEvent(forwarded, this.keyed),
       isHeld: alarmEnds.isRunning,
       run: (output) => this.#runOutput(output),
     };
@@ -102,13 +102,13 @@ export class StatefulProcessor {
    * chat). A `notify` step can delay its message, which then comes through here a second time, and skips both.
    */
   #runOutput(message: RuleMessage): Promise<void> | undefined {
-    const { rule, removed } = this.#parts.version();
+    const { rule, removed: deviceKeys } = this.#parts.version();
     const alarm = rule.plan.alarm !== undefined && isAlarm(message.output) ? message.output : undefined;
     const isDelayed = findDelay(message) !== undefined;
     // A version without an alarm drops the delayed messages of an earlier version.
     if (alarm === undefined) return isDelayed ? undefined : this.#runActions(message);
-    const { notes } = ruleHostOf(this.#parts);
-    if (notes !== undefined && !isDelayed) noteAlarm(notes, removed, alarm, message);
+    const { history } = ruleHostOf(this.#parts);
+    if (history !== undefined && !isDelayed) noteAlarm(history, deviceKeys, alarm, message);
     if (alarm.muted !== undefined) return undefined;
     // The output stays in the outbox until the receivers have the change.
     const announced = isDelayed ? undefined : this.#parts.messages.announce([alarm]);
@@ -117,10 +117,12 @@ export class StatefulProcessor {
   }
 
   #runActions(message: RuleMessage): Promise<void> | undefined {
-    const { runActions, removed } = this.#parts.version();
+    const { runActions, removed: deviceKeys } = this.#parts.version();
     const attributes = this.#parts.attributes();
     if (attributes === undefined) return runActions(message);
-    return attributes.runOutput(message, runActions, () => removed.findName({ key: stateKeyOf(message) }));
+    return attributes.runOutput(message, runActions, () =>
+      deviceKeys.findClusterDeviceName({ key: stateKeyOf(message) }),
+    );
   }
 
   async #readReports(topic: string): Promise<readonly PresentEvent[] | undefined> {
@@ -144,7 +146,7 @@ export class StatefulProcessor {
     const uptime = alarm !== undefined && isOfDevices ? host.openUptime?.() : undefined;
     // Cluster downtime must not count toward `for` or `silent`, so the uptime has to survive a restart.
     if ((alarm?.forMs ?? alarm?.silentMs) !== undefined) uptime?.persist();
-    const sources = { eachPresent: host.eachPresent, readReports: host.readReports, uptime, facts: attributes() };
+    const sources = { eachPresent: host.eachPresent, readReports: host.readReports, uptime, attributes: attributes() };
     this.#backfill = new PresentState(
       { ...sources, keyed: this.keyed, rule, monitor, clock, logger, latest: joins?.latest },
       this.#latestFetched,

@@ -21,10 +21,9 @@ const sharedTimeoutMs = 2000;
  * actions), and the times of the last notifications.
  *
  * The search deletes nothing itself. It reports each item with `search.shared(description, tenant, deleteItem)`, the
- * method for items that several nodes may report. The function must be exported as `extend`, because the node loads a
- * feature's contribution to another feature by that name.
+ * method for items that several nodes may report.
  */
-export function extend(host: FeatureHost): TenantPart {
+export function createExtension(host: FeatureHost): TenantPart {
   return async (search) => {
     // Rule state and queues are in placement, the cluster's replicated store. It groups its keys into *roles*, here
     // named `PREFIX/RULE`, such as `rule/tenant--acme.hot`. The tenant is read from the name of the rule.
@@ -42,7 +41,7 @@ export function extend(host: FeatureHost): TenantPart {
     for (const key of (
       await within(host.parts.clock, sharedTimeoutMs, notificationTimes.entries(), 'shared data does not answer')
     ).keys()) {
-      search.shared('times of notices', findTenant(key), () => notificationTimes.delete(key));
+      search.reportShared('times of notices', findTenant(key), () => notificationTimes.delete(key));
     }
   };
 }
@@ -56,13 +55,13 @@ async function searchMutes({ rpc, name, storage }: FeatureHost, search: TenantSe
   if (rpc.instances(mutesContract).some(({ node }) => node === name)) {
     const client = rpc.client(mutesContract);
     for (const { id, tenant } of await client.list(undefined, { node: name })) {
-      search.shared('mutes', tenant, () => client.unmute({ id, tenant }, { node: name }));
+      search.reportShared('mutes', tenant, () => client.unmute({ id, tenant }, { node: name }));
     }
     return;
   }
   const table = storage?.state.table(mutesTable);
   for (const [id, bytes] of table?.entries() ?? []) {
     const { tenant, isEnded }: MuteRecord = JSON.parse(bytesToText(bytes));
-    if (isEnded !== true) search.shared('mutes', tenant, () => table?.delete(id));
+    if (isEnded !== true) search.reportShared('mutes', tenant, () => table?.delete(id));
   }
 }

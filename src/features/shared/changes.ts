@@ -7,16 +7,16 @@ import type { Collection, RecordWrite } from './collection.js';
 import { deletesMax, type SharedRequest, sumOf } from './shared-wire.js';
 
 /** Result of an operation. `answer` is JSON, or empty if there is no value. `writes` are the changes to store. */
-export interface Outcome {
+export interface OperationResult {
   readonly answer: string;
   readonly writes?: readonly RecordWrite[];
 }
 
-type Name = Exclude<SharedRequest['operation'], 'follow' | 'await-item' | 'is-partial'>;
-type Operation = (collection: Collection, request: Required<SharedRequest>, nowMs: number) => Outcome;
+type OperationName = Exclude<SharedRequest['operation'], 'follow' | 'await-item' | 'is-partial'>;
+type Operation = (collection: Collection, request: Required<SharedRequest>, nowMs: number) => OperationResult;
 
 /** The operations that need nothing but their collection. `OwnedSlot` handles the others. */
-export const operations: Readonly<Record<Name, Operation>> = {
+export const operations: Readonly<Record<OperationName, Operation>> = {
   get: (collection, { key }, nowMs) => ({ answer: collection.read(key, nowMs) }),
   size: ({ entries }) => ({ answer: String(entries.size) }),
   set: (collection, { key, value, durationMs }, nowMs) => {

@@ -73,9 +73,9 @@ export class Collection {
    * Iterator at the oldest entry. It is reused across calls, because a new iterator would walk over all deleted slots
    * of the `Map`.
    */
-  #head: Iterator<Entry, undefined> | undefined;
+  #oldestIterator: Iterator<Entry, undefined> | undefined;
   /** Exists only while the collection has followers. */
-  #log: ChangeLog | undefined;
+  #changeLog: ChangeLog | undefined;
   /** Number of changes since this load of the collection. */
   #sequence = 0;
   /** Timestamp of the latest record. Each write gets a higher one. */
@@ -132,8 +132,8 @@ export class Collection {
   /** Returns the oldest entry. The caller must delete it, because the iterator has moved past it. */
   nextOldest(): EntryChange | undefined {
     if (this.#entries.size === 0) return undefined;
-    this.#head ??= this.#entries.values();
-    return this.#head.next().value;
+    this.#oldestIterator ??= this.#entries.values();
+    return this.#oldestIterator.next().value;
   }
 
   /**
@@ -142,18 +142,18 @@ export class Collection {
    * received of an unfinished snapshot, or 0 if it is not reading a snapshot.
    */
   page({ loadId, sequence, snapshotAt }: Cursor): Page {
-    this.#log ??= new ChangeLog(this.#sequence);
-    const changes = loadId === this.loadId ? this.#log.findAfter(sequence) : undefined;
+    this.#changeLog ??= new ChangeLog(this.#sequence);
+    const changes = loadId === this.loadId ? this.#changeLog.findAfter(sequence) : undefined;
     if (changes === undefined) return this.#snapshot([], 0);
     if (snapshotAt === 0) return { beginsSnapshot: false, changes, cursor: this.#cursor(0) };
     // The follower is in the middle of a snapshot. Resend the entries of its earlier pages that have changed since
     // then.
-    const missed = changes.filter(({ position }) => position <= snapshotAt);
-    return this.#snapshot(missed, snapshotAt);
+    const changedSinceSent = changes.filter(({ position }) => position <= snapshotAt);
+    return this.#snapshot(changedSinceSent, snapshotAt);
   }
 
   dropLog(): void {
-    this.#log = undefined;
+    this.#changeLog = undefined;
   }
 
   /** Appends the entries after `afterPosition` to `changes`, until the page is full. 0 starts a new snapshot. */
@@ -183,7 +183,7 @@ export class Collection {
     }
     this.#sequence += 1;
     const entry = { key, value, expiresAtMs, position: old?.position ?? this.#sequence };
-    this.#log?.add(entry);
+    this.#changeLog?.add(entry);
     if (value === '') return;
     this.#entries.set(key, entry);
     this.expiries.add(key, expiresAtMs);

@@ -5,7 +5,7 @@ import { textToBytes } from '../../base/text.js';
 import { cautiousMs } from '../../base/time/cautious-time.js';
 import type { CallResult, PlacedRole } from '../../state/placement/api.js';
 import { Collection, type RecordWrite } from './collection.js';
-import { deleteSome, operations, type Outcome } from './changes.js';
+import { deleteSome, operations, type OperationResult } from './changes.js';
 import { findRecord, type SharedRecord } from './shared-record.js';
 import { type Cursor, deletesMax, pageToBytes, pollMs, type SharedRequest } from './shared-wire.js';
 
@@ -44,7 +44,7 @@ export class OwnedSlot {
   /** Returns an error if the store has no space for more data. */
   readonly #findCapacityError: () => Error | undefined;
   readonly #collections = new Map<string, Collection>();
-  readonly #watched = new Map<Collection, Watchers>();
+  readonly #watchers = new Map<Collection, Watchers>();
   /** Collections that have entries with a time to live. */
   readonly #expiring = new Set<Collection>();
 
@@ -69,7 +69,7 @@ export class OwnedSlot {
 
   /** True if `sweep` and `wakeAll` have nothing to do. */
   get isIdle(): boolean {
-    return this.#watched.size === 0 && this.#expiring.size === 0;
+    return this.#watchers.size === 0 && this.#expiring.size === 0;
   }
 
   /**
@@ -82,7 +82,7 @@ export class OwnedSlot {
     const collection = this.#getOrCreate(id);
     if (operation === 'follow') return this.#follow(collection, request.cursor);
     if (operation === 'await-item') return this.#awaitItem(collection, request.durationMs);
-    let outcome: Outcome;
+    let outcome: OperationResult;
     try {
       outcome = operations[operation](collection, request, Math.floor(this.#deps.clock.wallMs()));
     } finally {
@@ -90,7 +90,7 @@ export class OwnedSlot {
     }
     const { answer, writes } = outcome;
     if (writes === undefined) return { answer: textToBytes(answer) };
-    const watchers = this.#watched.get(collection);
+    const watchers = this.#watchers.get(collection);
     watchers?.followers.wakeAll();
     if (operation === 'set') watchers?.consumers.wakeFirst();
     return { answer: textToBytes(answer), others: writes };
@@ -99,10 +99,10 @@ export class OwnedSlot {
   /** Drops idle watchers, and deletes a batch of expired entries. Returns the writes to store. */
   sweep(): readonly RecordWrite[] {
     const { clock } = this.#deps;
-    for (const [collection, { lastPolledAt }] of this.#watched) {
+    for (const [collection, { lastPolledAt }] of this.#watchers) {
       if (clock.now() - lastPolledAt < idleMs) continue;
       collection.dropLog();
-      this.#watched.delete(collection);
+      this.#watchers.delete(collection);
       this.#updateTracking(collection);
     }
     const writes: RecordWrite[] = [];
@@ -111,7 +111,7 @@ export class OwnedSlot {
       clock.expect?.(collection.expiries.findNextMs(), 0);
       const deletions = deleteSome(collection, collection.expiries.expiredKeys(cautiousMs(clock)));
       if (deletions.length === 0) continue;
-      this.#watched.get(collection)?.followers.wakeAll();
+      this.#watchers.get(collection)?.followers.wakeAll();
       this.#updateTracking(collection);
       if (writes.push(...deletions) >= deletesMax) break;
     }
@@ -120,7 +120,7 @@ export class OwnedSlot {
 
   /** Completes all long polls, because the handover of the slot to another node waits for them. */
   wakeAll(): void {
-    for (const { followers, consumers } of this.#watched.values()) {
+    for (const { followers, consumers } of this.#watchers.values()) {
       followers.wakeAll();
       consumers.wakeAll();
     }
@@ -143,13 +143,13 @@ export class OwnedSlot {
   }
 
   #touchWatchers(collection: Collection): Watchers {
-    const watchers = this.#watched.get(collection) ?? {
+    const watchers = this.#watchers.get(collection) ?? {
       followers: new LongPolls(),
       consumers: new LongPolls(),
       lastPolledAt: 0,
     };
     watchers.lastPolledAt = this.#deps.clock.now();
-    this.#watched.set(collection, watchers);
+    this.#watchers.set(collection, watchers);
     return watchers;
   }
 
@@ -163,7 +163,7 @@ export class OwnedSlot {
   #updateTracking(collection: Collection): void {
     if (collection.expiries.isEmpty) this.#expiring.delete(collection);
     else this.#expiring.add(collection);
-    if (collection.entries.size === 0 && !this.#watched.has(collection)) this.#collections.delete(collection.id);
+    if (collection.entries.size === 0 && !this.#watchers.has(collection)) this.#collections.delete(collection.id);
   }
 }
 

@@ -27,14 +27,14 @@ export const operations = [
     http: 'POST /api/work/take',
     input: takeFields,
     hasStrictQuery: true,
-    // `right` checks the caller's permission, `differs` is a note for the reference manual, and `answer` is the
+    // `right` checks the caller's permission, `differs` is a note for the reference manual, and `handleHttp` is the
     // handler.
     right: requireWork,
     audit: ['job', 'stream', 'consumer', 'service', 'group'],
     recorded: { isPolled: true },
     events: 'The event `ready`, then `task` and `cancel`, and at last `end` or `failed`',
     differs: 'needs the permission `work`, `consume`, `provide` or `join`; see [Workers](../guide/workers.md)',
-    answer: (take, request) => request.api(workersRef).take(take, request),
+    handleHttp: (take, request) => request.api(workersRef).take(take, request),
   }),
   defineOperation({
     summary: 'complete or fail tasks, or renew their leases',
@@ -47,7 +47,7 @@ export const operations = [
     },
     audit: false,
     differs: 'only for the account that took them',
-    answer: async ({ tasks }, request) => ({ tasks: await settle(tasks.map(readEntry), request) }),
+    handleHttp: async ({ tasks }, request) => ({ tasks: await settle(tasks.map(readEntry), request) }),
   }),
 ];
 

@@ -1,6 +1,6 @@
 import { weighPatterns } from '../../cluster/access/pattern-size.js';
 import { ClusterError } from '../../base/errors.js';
-import { toLiveBytes } from '../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../base/heap-bytes.js';
 import { Listeners } from '../../base/listeners.js';
 import { waitUntil } from '../../base/time/waiting.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -76,7 +76,7 @@ export class NodeWorkers {
       // Called for each task. The permission is checked again, because it may have been revoked since `take`.
       admit: (value) => {
         caller.require(id.right, id.name);
-        return reserveMemory(toLiveBytes(value, estimatedBytesMax, true));
+        return reserveMemory(estimateMutableBytes(value, estimatedBytesMax, true));
       },
       onCapacity: (count) => source.setCapacity?.(count),
       onWithdrawn: () => source.withdraw?.(),

@@ -41,37 +41,42 @@ export interface WorkId extends WorkName {
 }
 
 /** Builds the id of a task. Tasks are numbered from 1. The id with the number 0 identifies the worker itself. */
-export function writeWorkId({ node, epoch, worker, right, name }: WorkId, task: number): string {
-  return [node, epoch, worker, task, right, name].join('/');
+export function writeWorkId({ node, epoch, worker, right: permission, name }: WorkId, task: number): string {
+  return [node, epoch, worker, task, permission, name].join('/');
 }
 
 /** Parses the id of a task. Throws `invalid-value`. */
 export function readWorkId(id: string): WorkId {
   const [, node, epoch, worker, permissionName, name] = /^([^/]+)\/(\d+)\/(\d+)\/\d+\/(\w+)\/(.+)$/s.exec(id) ?? [];
-  const right = workKinds.find((kind) => kind.right === permissionName)?.right;
-  if (node === undefined || right === undefined || name === undefined) {
+  const permission = workKinds.find((kind) => kind.right === permissionName)?.right;
+  if (node === undefined || permission === undefined || name === undefined) {
     throw new ClusterError('invalid-value', `${JSON.stringify(id)} is not the id of a task`, { ran: false });
   }
-  return { node, epoch: Number(epoch), worker: Number(worker), right, name };
+  return { node, epoch: Number(epoch), worker: Number(worker), right: permission, name };
 }
 
 /** Throws `invalid-options` unless the request names exactly one source of work. */
 export function toWorkName(take: Take): WorkName {
   const kind = workKinds.find(({ needed }) => take[needed[0]] !== undefined);
   if (kind === undefined) throw new ClusterError('invalid-options', 'give job, stream, service or group');
-  const { right, needed, others } = kind;
-  const missing = needed.find((field) => take[field] === undefined);
-  if (missing !== undefined) throw new ClusterError('invalid-options', `${needed[0]} needs ${missing}`);
-  const allowedFields = new Set<string>([...needed, ...others, 'concurrency', 'leaseMs']);
+  const { right: permission, needed: requiredFields, others: optionalFields } = kind;
+  const missing = requiredFields.find((field) => take[field] === undefined);
+  if (missing !== undefined) throw new ClusterError('invalid-options', `${requiredFields[0]} needs ${missing}`);
+  const allowedFields = new Set<string>([...requiredFields, ...optionalFields, 'concurrency', 'leaseMs']);
   const extra = Object.keys(take).find((field) => !allowedFields.has(field) && readField(take, field) !== undefined);
-  if (extra !== undefined) throw new ClusterError('invalid-options', `${needed[0]} cannot be combined with ${extra}`);
-  return { right, name: right === 'consume' ? `${take.stream}/${take.consumer}` : (take[needed[0]] ?? '') };
+  if (extra !== undefined) {
+    throw new ClusterError('invalid-options', `${requiredFields[0]} cannot be combined with ${extra}`);
+  }
+  return {
+    right: permission,
+    name: permission === 'consume' ? `${take.stream}/${take.consumer}` : (take[requiredFields[0]] ?? ''),
+  };
 }
 
 /** Throws `unauthorized` unless the caller may take this work. */
 export function requireWork(take: Take, caller: PermissionHolder): void {
-  const { right, name } = toWorkName(take);
-  caller.require(right, name);
+  const { right: permission, name } = toWorkName(take);
+  caller.require(permission, name);
   const { options = {}, topics = [] } = take;
   if (!isRecord(options) || 'concurrency' in options) {
     throw new ClusterError('invalid-options', 'give an object as options, and concurrency beside it');

@@ -57,7 +57,7 @@ export interface WorkSource {
   stop?(): Promise<void>;
 }
 
-export interface SourceParts {
+export interface SourceDeps {
   readonly host: FeatureHost;
   /** The worker's request, which says what work it takes. */
   readonly take: Take;
@@ -69,16 +69,16 @@ export interface SourceParts {
 type Attach = (session: WorkerSession) => WorkSource;
 
 /** Loads the feature that a source needs. Rejects with `not-found` or `unavailable`. */
-export async function prepareSource(parts: SourceParts): Promise<Attach> {
+export async function prepareSource(parts: SourceDeps): Promise<Attach> {
   // The required permission identifies the kind of source: `work` a job, `consume` a stream consumer, `provide` a
   // service, and `join` a group.
-  const { right } = parts.id;
-  if (right === 'work') return prepareJob(parts);
-  if (right === 'consume') return prepareConsumer(parts);
-  return (session) => (right === 'provide' ? serve : joinGroup)(parts, session);
+  const { right: permission } = parts.id;
+  if (permission === 'work') return prepareJob(parts);
+  if (permission === 'consume') return prepareConsumer(parts);
+  return (session) => (permission === 'provide' ? registerService : joinGroup)(parts, session);
 }
 
-async function prepareJob({ host, take: { options = {} }, id }: SourceParts): Promise<Attach> {
+async function prepareJob({ host, take: { options = {} }, id }: SourceDeps): Promise<Attach> {
   if (host.rpc.instances('scalebus.jobs').length === 0) {
     throw new ClusterError('unavailable', 'no node offers jobs: start one with --registry', { ran: false });
   }
@@ -110,7 +110,7 @@ async function prepareJob({ host, take: { options = {} }, id }: SourceParts): Pr
   };
 }
 
-async function prepareConsumer({ host, take }: SourceParts): Promise<Attach> {
+async function prepareConsumer({ host, take }: SourceDeps): Promise<Attach> {
   const { stream = '', consumer = '', options = {} } = take;
   const { clock, logger } = host.parts;
   const streamConsumer = (await host.api(streams).open(stream)).consumer(consumer, options);
@@ -198,7 +198,7 @@ function consume(
 }
 
 /** Registers the worker as an instance of a service. */
-function serve(parts: SourceParts, session: WorkerSession): WorkSource {
+function registerService(parts: SourceDeps, session: WorkerSession): WorkSource {
   const { host, take, id } = parts;
   const { version = '', methods: requestMethods = [], oneWay: oneWayMethods = [] } = take;
   const names = [...requestMethods, ...oneWayMethods];
@@ -233,7 +233,7 @@ function serve(parts: SourceParts, session: WorkerSession): WorkSource {
 }
 
 /** Subscribes the worker as a member of a group of the bus. */
-function joinGroup(parts: SourceParts, session: WorkerSession): WorkSource {
+function joinGroup(parts: SourceDeps, session: WorkerSession): WorkSource {
   const { host, take, id, caller } = parts;
   const reportDrop = createDropReport(parts);
   const errorLog = new WarningLog(host.parts.clock, host.parts.logger);
@@ -291,7 +291,7 @@ function joinGroup(parts: SourceParts, session: WorkerSession): WorkSource {
  * Forwards an event to another member of the group. Resolves with true if that member handled it, and rejects if no
  * member received it.
  */
-async function forwardEvent({ host, id }: SourceParts, event: BusEvent): Promise<boolean> {
+async function forwardEvent({ host, id }: SourceDeps, event: BusEvent): Promise<boolean> {
   const { bus, links } = host.clusterParts;
   const peers = links.links().map(({ peer }) => peer);
   // Skip nodes of older releases, which cannot restrict an event to one group and would deliver it twice.
@@ -304,7 +304,7 @@ async function forwardEvent({ host, id }: SourceParts, event: BusEvent): Promise
   throw new ClusterError('no-responders', 'the event has expired, or no other member of the group takes it');
 }
 
-function createDropReport({ host, id }: SourceParts): (error: unknown) => void {
+function createDropReport({ host, id }: SourceDeps): (error: unknown) => void {
   const { clock, logger, metrics } = host.parts;
   const log = new WarningLog(clock, logger);
   const dropped = workerMetrics.dropped.in(metrics);

@@ -224,9 +224,9 @@ export class WorkerSession {
     let unlisten: (() => void) | undefined;
     const outcome = await new Promise<Outcome>((resolve) => {
       const id = writeWorkId(this.#parts.id, (this.#offerCount += 1));
-      const end = (own: Outcome): void => {
+      const end = (taskOutcome: Outcome): void => {
         this.#waiting.delete(task);
-        resolve(own);
+        resolve(taskOutcome);
       };
       const task: OpenTask = { ...offer, id, end };
       this.#waiting.add(task);

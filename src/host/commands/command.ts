@@ -22,7 +22,7 @@ export interface CommandRuntime {
   /** Parses an argument as JSON, falling back to the plain string. Warns if that string looks like JSON. */
   readonly toValue: (text: string | undefined) => unknown;
   /** Reads an environment variable. An empty one counts as not set. */
-  readonly variable: (name: string) => string | undefined;
+  readonly readEnv: (name: string) => string | undefined;
   /** The user of the shell, or else of the process. */
   readonly findUser: () => string | undefined;
   /** The flags that have a value, in the order in which the user typed them. */
@@ -89,7 +89,7 @@ export interface Command {
   /** True if the command accepts `--node`, `--key`, `--timeout` and `--json`. */
   readonly usesNode: boolean;
   /** Why the command has no HTTP endpoint, for the reference manual. */
-  readonly noAddress: string | undefined;
+  readonly whyNoEndpoint: string | undefined;
   run(runtime: NodeCommandRuntime, input: object): void | Promise<void>;
 }
 
@@ -118,7 +118,7 @@ export interface CommandDeclaration<Usage extends string, S extends Shape, Runti
   readonly usage: Usage;
   readonly summary: string;
   readonly flags?: Group<S>;
-  readonly noAddress?: string;
+  readonly whyNoEndpoint?: string;
   run(runtime: Runtime, input: ArgumentsOf<Usage> & ResolvedShape<S>): void | Promise<void>;
 }
 
@@ -141,8 +141,8 @@ export function defineNodeCommand<Usage extends string, S extends Shape = NoFiel
   declaration: CommandDeclaration<Usage, S, NodeCommandRuntime>,
 ): Command;
 export function defineNodeCommand(declaration: CommandDeclaration<string, NoFields, NodeCommandRuntime>): Command {
-  const { flags, noAddress } = declaration;
-  return { ...declaration, kind: 'command', inputs: flags?.shape ?? {}, usesNode: true, noAddress };
+  const { flags, whyNoEndpoint: noAddress } = declaration;
+  return { ...declaration, kind: 'command', inputs: flags?.shape ?? {}, usesNode: true, whyNoEndpoint: noAddress };
 }
 
 /** Declares a command that needs no node. */

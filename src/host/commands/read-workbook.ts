@@ -50,7 +50,7 @@ const emptyRow = /<((?:\w+:)?row)\b[^>]*(?:\/>|(?<!\/)>(?:\s*<(?:\w+:)?c\b[^>]*\
 /** Prefix and separator of the string that carries a padded number and its displayed form through the library. */
 const paddedMark = '\x16';
 /** Matches one token of a number format such as `00000` or `"SN"000-000`: a digit placeholder or a literal. */
-const formatPart = /"[^"]*"|\\.|[0# ()-]/g;
+const formatToken = /"[^"]*"|\\.|[0# ()-]/g;
 /** Matches an ISO 8601 time without a zone as the content of an element. */
 const localTime = /(>\d{4}-\d\d-\d\dT[\d:.]+)</;
 
@@ -75,13 +75,15 @@ export async function readSheet(
     const names = nonEmpty.map((one) => one.sheet).join(', ');
     throw invalid(names === '' ? 'this workbook is empty' : `give --sheet with one of these sheets: ${names}`);
   }
-  const exact = new Set<string>();
+  const numericCellTexts = new Set<string>();
   for (const row of chosen.data) {
-    for (const cell of row) if (typeof cell === 'number' && cellToText(cell).includes('.')) exact.add(cellToText(cell));
+    for (const cell of row) {
+      if (typeof cell === 'number' && cellToText(cell).includes('.')) numericCellTexts.add(cellToText(cell));
+    }
   }
   const others = candidates.filter((one) => one !== chosen).map((one) => one.sheet);
   const notes = others.length === 0 ? [] : [`sheet: ${chosen.sheet}; no table was found in ${others.join(', ')}`];
-  return { rows: toRows(chosen), exact, notes };
+  return { rows: toRows(chosen), exact: numericCellTexts, notes };
 }
 
 function toRows({ data }: Sheet): SheetRows {
@@ -95,15 +97,15 @@ function toCell(cell: unknown): SheetCell {
 }
 
 /**
- * Converts a sheet to comma-separated CSV, so that an import treats both formats alike. `isValue` marks the columns
+ * Converts a sheet to comma-separated CSV, so that an import treats both formats alike. `isValueColumn` marks the columns
  * that hold measured values. In the other columns, such as ids, a number keeps its zero padding.
  */
-export function sheetToCsv(rows: SheetRows, isValue: readonly boolean[] = []): Uint8Array {
-  const quote = (cell: SheetCell, at: number): string => {
-    const text = typeof cell === 'string' ? cell : cell[isValue[at] === true ? 'digits' : 'shown'];
+export function sheetToCsv(rows: SheetRows, isValueColumn: readonly boolean[] = []): Uint8Array {
+  const quote = (cell: SheetCell, column: number): string => {
+    const text = typeof cell === 'string' ? cell : cell[isValueColumn[column] === true ? 'digits' : 'shown'];
     // `badCellMark` begins the description of an error cell. The error `#N/A` marks a missing reading, as in a CSV
     // file.
-    if (isValue[at] === true && text.startsWith(badCellMark) && text.includes('the error #N/A')) return '""';
+    if (isValueColumn[column] === true && text.startsWith(badCellMark) && text.includes('the error #N/A')) return '""';
     return `"${text.replaceAll('"', '""')}"`;
   };
   return textToBytes(rows.map((row) => `${row.map(quote).join()}\n`).join(''));
@@ -112,9 +114,9 @@ export function sheetToCsv(rows: SheetRows, isValue: readonly boolean[] = []): U
 async function readSheets(bytes: Uint8Array): Promise<readonly Sheet[]> {
   const { unzipSync, zipSync } = await import('fflate');
   const { default: read } = await import('read-excel-file/universal');
-  const parts = Object.entries(unzipSync(bytes, { filter: ({ name }) => /\.(?:xml|rels)$/.test(name) }));
-  const formats = readPaddingFormats(parts.find(([name]) => name.endsWith('/styles.xml'))?.[1]);
-  const fixed = parts.map(
+  const archiveFiles = Object.entries(unzipSync(bytes, { filter: ({ name }) => /\.(?:xml|rels)$/.test(name) }));
+  const formats = readPaddingFormats(archiveFiles.find(([name]) => name.endsWith('/styles.xml'))?.[1]);
+  const fixed = archiveFiles.map(
     ([name, xml]) => [name, name.endsWith('workbook.xml') ? fixDateSystem(xml) : fixCells(xml, formats)] as const,
   );
   return read(zipSync(Object.fromEntries(fixed), { level: 0 }).buffer, { trim: false });
@@ -132,10 +134,10 @@ function readPaddingFormats(styles: Uint8Array = new Uint8Array()): readonly (re
     const code = codes.get(findAttribute(tag, 'numFmtId')) ?? '';
     // A format has sections separated by `;`. Only the first is needed, because the others apply to negative numbers,
     // zero and text. The lookbehind skips a `;` that ends an XML entity.
-    const first = code.replaceAll(/&(?:quot|#34);/g, '"').replace(/(?<!&#?\w+);.*/s, '');
-    const parts: readonly string[] = first.match(formatPart) ?? [];
+    const firstSection = code.replaceAll(/&(?:quot|#34);/g, '"').replace(/(?<!&#?\w+);.*/s, '');
+    const tokens: readonly string[] = firstSection.match(formatToken) ?? [];
     // The format pads with zeros if it consists only of known tokens, and has at least two `0` placeholders.
-    return parts.join('') === first && parts.filter((part) => part === '0').length > 1 ? parts : undefined;
+    return tokens.join('') === firstSection && tokens.filter((part) => part === '0').length > 1 ? tokens : undefined;
   });
 }
 

@@ -32,7 +32,7 @@ export function createCommonHandlers(
     drain: (request, { signal }) => drain(node, request, signal),
     // The health of the node: its single points of failure, its current warnings, and notices of future failures.
     weakPoints: () => healthOf(node).weakPoints(),
-    concerns: () => healthOf(node).examine(),
+    concerns: () => healthOf(node).listAllWarnings(),
     notices: () => healthOf(node).notices(),
     // Makes the gossip port echo these bytes when they arrive, to test that it is reachable.
     expectDatagram: (bytes) => node.clusterParts.ports.datagrams.expect(bytes),

@@ -8,13 +8,13 @@ import type { NodeCondition, OperationsCaller } from './operations-contract.js';
  */
 export interface DrainObstacles {
   /** Descriptions of the problems, such as a member that is suspect, or data without an in-sync replica. */
-  readonly unsettled: readonly string[];
+  readonly problems: readonly string[];
   /** The other nodes that are being drained. */
-  readonly rivals: readonly string[];
+  readonly drainingNodes: readonly string[];
 }
 
 /** Formats the first five obstacles. Returns an empty string if there is none. */
-export function obstaclesToText({ unsettled, rivals }: DrainObstacles): string {
+export function obstaclesToText({ problems: unsettled, drainingNodes: rivals }: DrainObstacles): string {
   return [...unsettled, ...rivals.map((name) => `${name} is being drained`)].slice(0, 5).join('; ');
 }
 
@@ -25,53 +25,57 @@ export async function findDrainObstacles(
   members: readonly { readonly name: string; readonly address: string; readonly status: string }[],
   instances: readonly { readonly node: string }[],
 ): Promise<DrainObstacles> {
-  const unsettled = members.flatMap(({ name, status }) => (status === 'alive' ? [] : [`${name} is ${status}`]));
-  const rivals: string[] = [];
+  const problems = members.flatMap(({ name, status }) => (status === 'alive' ? [] : [`${name} is ${status}`]));
+  const drainingNodes: string[] = [];
   const voterLists = new Map<string, NodeCondition['voters']>();
-  const unreached = new Set<string>();
+  const unreachableAddresses = new Set<string>();
   const queryNode = async (name: string): Promise<void> => {
     try {
       const condition = await fetchCondition(caller, name);
-      unsettled.push(...condition.unsettled.map((text) => `on ${name} ${text}`));
+      problems.push(...condition.unsettled.map((text) => `on ${name} ${text}`));
       // `needed` lists the nodes that the queried node depends on, each with the reason why it must not stop.
-      for (const { node, reason } of condition.needed ?? []) if (node === drainedNode) unsettled.push(reason);
-      if (name !== drainedNode && condition.isNextToStop) rivals.push(name);
+      for (const { node, reason } of condition.needed ?? []) if (node === drainedNode) problems.push(reason);
+      if (name !== drainedNode && condition.isNextToStop) drainingNodes.push(name);
       // The *voters* are the nodes that replicate the registry, the cluster's configuration store, by Raft. Each voter
       // returns the addresses of all voters, and of those that it cannot connect to.
       voterLists.set(name, condition.voters);
-      for (const address of condition.unreached ?? []) unreached.add(address);
+      for (const address of condition.unreached ?? []) unreachableAddresses.add(address);
     } catch (error) {
-      unsettled.push(`${name} does not answer: ${withoutCode(ClusterError.from(error, 'internal').message)}`);
+      problems.push(`${name} does not answer: ${withoutCode(ClusterError.from(error, 'internal').message)}`);
     }
   };
   await Promise.all(instances.map(({ node: name }) => queryNode(name)));
   // Voters that respond to this query over a link that they opened, but cannot be reached at their own address.
   const unreachableVoters = members.filter(
-    ({ name, address }) => name !== drainedNode && voterLists.has(name) && unreached.has(address),
+    ({ name, address }) => name !== drainedNode && voterLists.has(name) && unreachableAddresses.has(address),
   );
-  if (isVoteNeeded(voterLists.get(drainedNode) ?? [], [...voterLists.values()], unreachableVoters.length)) {
+  if (wouldLoseMajority(voterLists.get(drainedNode) ?? [], [...voterLists.values()], unreachableVoters.length)) {
     const causes = unreachableVoters.map(({ address }) => `, as the voter ${address} does not answer at that address`);
-    unsettled.push(`the registry would lose its majority${causes.join('')}`);
+    problems.push(`the registry would lose its majority${causes.join('')}`);
   }
-  return { unsettled, rivals };
+  return { problems, drainingNodes };
 }
 
 /**
  * Whether the registry would lose its majority if the drained node stopped.
  *
- * `drainedVoterList` has the voters as the drained node knows them, and `lists` has the voters as each responding node
+ * `drainedVoterList` has the voters as the drained node knows them, and `voterLists` has the voters as each responding node
  * knows them. A responding node counts as a voter only if it has the same list, because a removed voter may not know of
  * its removal. A node that returns no list is counted too. `unreachableCount` of the responding voters cannot be
  * reached by other voters, and so cannot vote.
  *
  * Returns false with fewer than three voters, or if the majority is already lost, because waiting would not help.
  */
-function isVoteNeeded(
+function wouldLoseMajority(
   drainedVoterList: readonly string[],
-  lists: readonly NodeCondition['voters'][],
+  voterLists: readonly NodeCondition['voters'][],
   unreachableCount: number,
 ): boolean {
-  const present = lists.filter((list = drainedVoterList) => list.join() === drainedVoterList.join()).length;
+  const respondingVoters = voterLists.filter(
+    (list = drainedVoterList) => list.join() === drainedVoterList.join(),
+  ).length;
   const majority = Math.floor(drainedVoterList.length / 2) + 1;
-  return drainedVoterList.length >= 3 && present >= majority && present - unreachableCount <= majority;
+  return (
+    drainedVoterList.length >= 3 && respondingVoters >= majority && respondingVoters - unreachableCount <= majority
+  );
 }

@@ -37,14 +37,19 @@ export async function drain(node: HostNode, { waitMs }: DrainRequest, signal?: A
   const { clock, logger } = node.parts;
   const untilMs = clock.now() + waitMs;
   const token = {};
-  const claims = drainsOf(node).claims;
+  const announcements = drainsOf(node).claims;
   try {
     if (waitMs > 0) {
-      await awaitTurn(node, waitMs, (isNext) => void (isNext ? claims.add(token) : claims.delete(token)), signal);
+      await awaitTurn(
+        node,
+        waitMs,
+        (isNext) => void (isNext ? announcements.add(token) : announcements.delete(token)),
+        signal,
+      );
     }
     drainsOf(node).isDrained = true;
   } finally {
-    claims.delete(token);
+    announcements.delete(token);
   }
   await moveClients(node, untilMs);
   logger.info('this node is drained, and stops');
@@ -90,13 +95,13 @@ async function awaitTurn(
   let hasAnnounced = false;
   while (node.state === 'running') {
     const instances = node.rpc.instances(operationsContract.name);
-    const { unsettled, rivals } = await findDrainObstacles(node.rpc, node.name, node.members(), instances);
+    const { problems, drainingNodes } = await findDrainObstacles(node.rpc, node.name, node.members(), instances);
     signal?.throwIfAborted();
-    const reasons = obstaclesToText({ unsettled, rivals });
+    const reasons = obstaclesToText({ problems, drainingNodes });
     if (hasAnnounced && reasons === '') return;
     // Announce only if the cluster is healthy, and this node has the lowest name among the nodes that are being
     // drained.
-    hasAnnounced = unsettled.length === 0 && rivals.every((name) => name > node.name);
+    hasAnnounced = problems.length === 0 && drainingNodes.every((name) => name > node.name);
     announce(hasAnnounced);
     // Nothing is in the way, so confirm that immediately with a second query, now that the announcement is visible.
     if (reasons === '') continue;

@@ -41,9 +41,9 @@ export async function examineNode(
       unsettled.join('; ') || 'nothing is being copied',
       'wait before you stop a node',
     ),
-    // `weakPoints` are single points of failure, and `list` returns the raised warnings.
+    // `weakPoints` are single points of failure, and `listRaisedWarnings` returns the raised warnings.
     ...healthOf({ parts }).weakPoints().map(weakPointToFinding),
-    ...healthOf({ parts }).list().map(warningToFinding),
+    ...healthOf({ parts }).listRaisedWarnings().map(warningToFinding),
   ];
 }
 

@@ -12,10 +12,13 @@ export interface StreamReplicas {
 /**
  * Describes each stream or partition that this node leads, and that should be replicated but has no in-sync follower.
  */
-export function findUnreplicated(leader: string, streams: readonly StreamReplicas[]): readonly string[] {
+export function findUnreplicated(nodeName: string, streams: readonly StreamReplicas[]): readonly string[] {
   return streams
     .flatMap((stream) => stream.partitions ?? stream)
-    .filter(({ home, copy, definition: { copies = 1 } }) => home === leader && copies > 1 && copy === undefined)
+    .filter(
+      ({ home: leaderName, copy: inSyncFollower, definition: { copies: replicaCount = 1 } }) =>
+        leaderName === nodeName && replicaCount > 1 && inSyncFollower === undefined,
+    )
     .map(describeUnreplicated);
 }
 

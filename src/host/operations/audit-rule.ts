@@ -52,24 +52,26 @@ export type AuditSubject = string | readonly string[];
  */
 export const subjectPartMax = 2000;
 
-const realCommits = new WeakMap<object, object>();
+const fullCommitsByView = new WeakMap<object, object>();
 
 /**
  * Returns `tenantView`, the form of a commit that is shown to a tenant, and remembers the `fullCommit` behind it. The
  * audit log is for the operator, so `findSubject` records `fullCommit` when it gets `tenantView` as a result.
  */
-export function withRealCommit<Shown extends object>(tenantView: Shown, fullCommit: object): Shown {
-  realCommits.set(tenantView, fullCommit);
+export function withFullCommit<Shown extends object>(tenantView: Shown, fullCommit: object): Shown {
+  fullCommitsByView.set(tenantView, fullCommit);
   return tenantView;
 }
 
 /** Returns the audit subject of an operation, from its input or its result. */
-export function findSubject(rule: AuditRule, input: unknown, result: unknown, at?: string): AuditSubject {
+export function findSubject(rule: AuditRule, input: unknown, result: unknown, targetNode?: string): AuditSubject {
   const { subject, isCommit, isBare } = rule;
   if (isCommit === true && readField(result, 'dryRun') === true) return 'dry run';
-  if (isCommit === true && isRecord(result)) return commitToSubject(realCommits.get(result) ?? result);
+  if (isCommit === true && isRecord(result)) return commitToSubject(fullCommitsByView.get(result) ?? result);
   const isInputSubject = isBare === true && (typeof input !== 'object' || Array.isArray(input));
-  const values = isInputSubject ? [input] : subject.map((field) => (field === 'at' ? at : readSubject(input, field)));
+  const values = isInputSubject
+    ? [input]
+    : subject.map((field) => (field === 'at' ? targetNode : readSubject(input, field)));
   const text = joinStrings(values.flat());
   if (text !== '' || isCommit !== true) return text;
   // The commit was rejected, so there is no result. Its documents may be unreadable or contain passwords, so only their

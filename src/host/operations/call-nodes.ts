@@ -34,7 +34,7 @@ export function requireService(rpc: RpcApi, { name }: BuiltInService): void {
 }
 
 /**
- * Calls a method. For an input that older nodes do not understand, `findAble` lists the nodes that do, and the first of
+ * Calls a method. For an input that older nodes do not understand, `findSupportingNodes` lists the nodes that do, and the first of
  * them is called unless `options` names a node. The response is not validated, because members are trusted to follow
  * the method's types.
  */
@@ -47,7 +47,8 @@ export function callWire<W extends Wire>(
 export async function callWire(rpc: RpcApi, wire: Wire, input: unknown, options: InvokeOptions): Promise<unknown> {
   requireService(rpc, wire.service);
   const { name } = wire.service;
-  const [node] = (wire.findAble && (await wire.findAble(input, async () => rpc.instances(name)))) ?? [];
+  const [node] =
+    (wire.findSupportingNodes && (await wire.findSupportingNodes(input, async () => rpc.instances(name)))) ?? [];
   return rpc.invoke(name, wire.name, input, node === undefined ? options : { ...options, node: options.node ?? node });
 }
 

@@ -80,12 +80,12 @@ export function uncheckedFields<Value>(...nestedFields: readonly string[]): Fiel
   return unchecked<Value>(data({ takesNull: true, prepare: (value) => withoutNulls(value, nestedFields) }));
 }
 
-function withoutNulls(value: unknown, inner: readonly string[]): unknown {
-  if (Array.isArray(value)) return value.map((item) => withoutNulls(item, inner));
+function withoutNulls(value: unknown, nestedFields: readonly string[]): unknown {
+  if (Array.isArray(value)) return value.map((item) => withoutNulls(item, nestedFields));
   if (!isRecord(value)) return value;
   const presentFields = Object.entries(value).filter(([, part]) => part !== null);
   return Object.fromEntries(
-    presentFields.map(([name, part]) => [name, inner.includes(name) ? withoutNulls(part, []) : part]),
+    presentFields.map(([name, part]) => [name, nestedFields.includes(name) ? withoutNulls(part, []) : part]),
   );
 }
 

@@ -23,10 +23,10 @@ import type { Wire, WireInput, WireOutput } from './wire.js';
 import { notForTenants, type TenantRule } from './tenant-call.js';
 
 /** An HTTP verb and a path. A segment in braces, such as `{name}`, is an input of the operation. */
-export type Address = `${'GET' | 'POST'} /api/${string}`;
+export type HttpRoute = `${'GET' | 'POST'} /api/${string}`;
 
 /** An item in the `operations.ts` of a feature. */
-export type Entry = Operation | Command | CommandGroup;
+export type FeatureEntry = Operation | Command | CommandGroup;
 
 /** A CLI command that makes one call to the method of its operation, and prints the result. */
 export interface PlainCommand<Usage = string, Flags extends Shape = Shape, Input = object, W = AnyWire> {
@@ -37,13 +37,13 @@ export interface PlainCommand<Usage = string, Flags extends Shape = Shape, Input
   /** @defaultValue the inputs of the operation that have a flag; the arguments are then inputs too */
   readonly flags?: Group<Flags>;
   /** Builds the input of the method. @defaultValue `send` of the operation */
-  send?(input: Input, work: GuestCommandRuntime): InputOf<W> | Promise<InputOf<W>>;
+  send?(input: Input, runtime: GuestCommandRuntime): InputOf<W> | Promise<InputOf<W>>;
   /** Formats the result, or each of its rows or items, for a person. `--json` prints the value itself. */
   lines?(value: RowOf<OutputOf<W>>): Lines;
   /** The hint that is printed for an empty list. */
   readonly empty?: string;
   /** Prints instead of `lines`, for a command whose JSON output differs from the result. */
-  show?(work: GuestCommandRuntime, output: OutputOf<W>, input: Input): void | Promise<void>;
+  show?(runtime: GuestCommandRuntime, output: OutputOf<W>, input: Input): void | Promise<void>;
 }
 
 type AnyWire = Wire<MethodDefinition<MethodKind, unknown, unknown>>;
@@ -62,7 +62,7 @@ type DeclaredPermission<Http, Input> =
   | AreaPermission
   | PermissionCheck<Input>
   | 'every-login'
-  | (Http extends Address ? never : 'members');
+  | (Http extends HttpRoute ? never : 'members');
 
 interface OperationInfo {
   /** One line for `--help`, OpenAPI and the reference. */
@@ -87,7 +87,7 @@ interface OperationInfo {
 /** An operation without its types. docs/decisions/0042-declared-operations.md explains the design. */
 export interface Operation extends OperationInfo {
   readonly kind: 'operation';
-  readonly http: Address | undefined;
+  readonly http: HttpRoute | undefined;
   readonly input: Shape;
   /** The required area permission; `undefined` if the operation needs none. */
   readonly right: AreaPermission | undefined;
@@ -98,11 +98,11 @@ export interface Operation extends OperationInfo {
   /** `undefined` if the operation refuses tenants. */
   readonly tenants?: TenantRule<unknown, unknown> | undefined;
   /** Throws `unauthorized` unless the caller may run the operation. */
-  admit(input: object, caller: PermissionHolder): void;
+  checkAccess(input: object, caller: PermissionHolder): void;
   /** Builds the input of the method from that of the operation. */
-  send(input: object, requester: Requester): unknown;
+  toMethodInput(input: object, requester: Requester): unknown;
   /** Handles the HTTP request, and returns the response. */
-  answer(input: object, request: OperationRequest): unknown;
+  handleHttp(input: object, request: OperationRequest): unknown;
   /**
    * Calls the method on behalf of a command that uses a login. If undefined, the console relays the call unchanged once
    * the permission check has passed.
@@ -125,12 +125,12 @@ interface Declaration<Http, S extends Shape, W, Result, Cli> extends OperationIn
   /** The method of the built-in service. */
   readonly wire?: W;
   /** Builds the input of the method, if it differs from the input of the operation. */
-  send?(input: ResolvedShape<S>, requester: Requester): InputOf<W>;
+  toMethodInput?(input: ResolvedShape<S>, requester: Requester): InputOf<W>;
   /** Handles the HTTP request, if that takes more than one call to the method. */
-  answer?(input: ResolvedShape<S>, request: OperationRequest): Result | Promise<Result>;
+  handleHttp?(input: ResolvedShape<S>, request: OperationRequest): Result | Promise<Result>;
   /**
    * Calls the method for a command with a login, if input or output must be restricted for the caller. It MUST enforce
-   * the same restrictions as `answer`.
+   * the same restrictions as `handleHttp`.
    */
   relay?(
     input: NoInfer<InputOf<W>>,
@@ -149,23 +149,23 @@ interface Declaration<Http, S extends Shape, W, Result, Cli> extends OperationIn
 }
 
 /**
- * Makes a declaration fail to compile if the default handler cannot serve it. Without a `wire` it needs `answer`. It
- * needs `send` or `answer` if the method's input differs from that of the endpoint.
+ * Makes a declaration fail to compile if the default handler cannot serve it. Without a `wire` it needs `handleHttp`. It
+ * needs `send` or `handleHttp` if the method's input differs from that of the endpoint.
  */
 type RequiredHandlers<S extends Shape, W, Http> = W extends Wire
   ? ResolvedShape<S> extends WireInput<W>
     ? unknown
     : undefined extends WireInput<W> | Http
       ? unknown
-      : { readonly send: unknown } | { readonly answer: unknown }
-  : { readonly answer: unknown };
+      : { readonly toMethodInput: unknown } | { readonly handleHttp: unknown }
+  : { readonly handleHttp: unknown };
 
 /**
  * An operation with its types, from which the service contract, the response schemas and the calls of the console page
  * are derived.
  */
 export interface TypedOperation<
-  Http extends Address | undefined,
+  Http extends HttpRoute | undefined,
   Input,
   Result,
   W extends AnyWire | undefined,
@@ -178,7 +178,7 @@ export interface TypedOperation<
 
 /** Declares an operation. */
 export function defineOperation<
-  Http extends Address | undefined = undefined,
+  Http extends HttpRoute | undefined = undefined,
   S extends Shape = NoFields,
   W extends AnyWire | undefined = undefined,
   Result = OutputOf<W>,
@@ -196,24 +196,24 @@ export function defineOperation<
     NoInfer<RequiredHandlers<S, W, Http> & (S extends Flags ? unknown : { readonly cli: { readonly send: unknown } })>,
 ): TypedOperation<Http, GivenShape<S>, Result, W>;
 export function defineOperation(
-  declaration: Declaration<Address | undefined, Shape, AnyWire, unknown, PlainCommand>,
+  declaration: Declaration<HttpRoute | undefined, Shape, AnyWire, unknown, PlainCommand>,
 ): object {
   const { http, input, right, wire, audit, recorded, cli } = declaration;
   // An operation is audited if it lists inputs for the audit log or is a POST, unless it opts out.
   const isChange = audit !== false && (audit !== undefined || http?.startsWith('POST') === true);
   // The defaults, which the declaration can override: pass the input on unchanged, and respond with the method's
   // result.
-  const send: Operation['send'] = (parsedInput) => (input === undefined ? undefined : parsedInput);
+  const send: Operation['toMethodInput'] = (parsedInput) => (input === undefined ? undefined : parsedInput);
   const operation: Operation = {
     kind: 'operation',
-    send,
-    answer: (parsedInput, { invoke, caller }) => {
+    toMethodInput: send,
+    handleHttp: (parsedInput, { invoke, caller }) => {
       assert(wire !== undefined, 'an operation needs wire or answer');
-      return invoke(wire, operation.send(parsedInput, caller));
+      return invoke(wire, operation.toMethodInput(parsedInput, caller));
     },
     ...declaration,
     right: typeof right === 'object' ? right : undefined,
-    admit: (parsedInput, caller) => {
+    checkAccess: (parsedInput, caller) => {
       if (caller.tenant !== undefined && declaration.tenants === undefined) throw notForTenants();
       const namedPermission = findNamedPermission(operation, caller);
       const name = namedPermission && readField(parsedInput, namedPermission[1]);
@@ -252,10 +252,14 @@ export function describePermissions({ right, namedRight }: Operation): string | 
   return right && `\`${right[0]}: [${right[1]}]\`${other}`;
 }
 
-function checkPermission(right: DeclaredPermission<undefined, object>, input: object, caller: PermissionHolder): void {
-  if (typeof right === 'function') right(input, caller);
-  else if (typeof right === 'object') caller.require(...right);
-  else if (right !== 'every-login') {
+function checkPermission(
+  permission: DeclaredPermission<undefined, object>,
+  input: object,
+  caller: PermissionHolder,
+): void {
+  if (typeof permission === 'function') permission(input, caller);
+  else if (typeof permission === 'object') caller.require(...permission);
+  else if (permission !== 'every-login') {
     throw needsKey('this');
   }
 }

@@ -41,7 +41,7 @@ export interface Wire<
    * For an input that only some nodes understand, returns the nodes among `instances` that do, and rejects if there are
    * none. Resolves with `undefined` for any other input.
    */
-  findAble?(
+  findSupportingNodes?(
     input: unknown,
     instances: () => Promise<readonly ServiceInstance[]>,
   ): Promise<readonly string[] | undefined>;

@@ -11,8 +11,8 @@ export const secrets = defineFeature({
     const [key] = keys.ids;
     if (key === undefined) return;
     const agreement = new KeyAgreement(host, keys.ids);
-    keys.choice = agreement;
-    const converter = new SecretConverter(host, { keys, agreement, key });
+    keys.keyChoice = agreement;
+    const converter = new SecretConverter(host, { keys, agreement, currentKeyId: key });
     host.parts.onStop('secrets', async () => converter.stop());
   },
 });

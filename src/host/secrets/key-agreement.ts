@@ -85,7 +85,7 @@ export class KeyAgreement implements KeyChoice {
    * secrets, and other members would then be made to use a key with which nothing is encrypted.
    */
   #completedKey: string | undefined;
-  #converted: { readonly mark: string; readonly registration: ServiceRegistration } | undefined;
+  #converted: { readonly marker: string; readonly registration: ServiceRegistration } | undefined;
 
   constructor(host: FeatureHost, ids: readonly string[]) {
     this.#host = host;
@@ -141,7 +141,7 @@ export class KeyAgreement implements KeyChoice {
   }
 
   /** Announces the key in use to the members, and persists it. Throws if the write to the state store fails. */
-  store(): void {
+  announceAndStoreUsedKey(): void {
     this.#announceUse();
     if (this.#isUsedStored || this.#usedKey === undefined) return;
     this.#host.storage?.state.table(secretsTable).put('used', textToBytes(this.#usedKey));
@@ -161,10 +161,10 @@ export class KeyAgreement implements KeyChoice {
    * marker changes with each conversion, and is empty if nothing had to be rewritten.
    */
   setConverted(marker: string | undefined): void {
-    if (marker === this.#converted?.mark) return;
+    if (marker === this.#converted?.marker) return;
     this.#converted?.registration.stop();
     this.#converted =
-      marker === undefined ? marker : { mark: marker, registration: this.#announce('converted', marker) };
+      marker === undefined ? marker : { marker: marker, registration: this.#announce('converted', marker) };
   }
 
   /** Returns the conversion marker of each member, which is `undefined` if it has not converted its share. */
@@ -191,18 +191,18 @@ export class KeyAgreement implements KeyChoice {
    */
   #keysOfMembers(): ReadonlyMap<string, MemberKeys['ids']> {
     const { membership, links } = this.#host.clusterParts;
-    const atMs = this.#host.parts.clock.now();
+    const nowMs = this.#host.parts.clock.now();
     const announced = this.#readAnnouncements('keys');
     for (const { name, epoch } of membership.members()) {
       const previous = this.#members.get(name);
       const isLinked = links.findLink(name)?.peer.epoch === epoch;
       const ids =
         announced.get(name)?.split(',') ?? this.#findLastKnownKeys(name, epoch) ?? (isLinked ? [] : previous?.ids);
-      this.#members.set(name, { epoch, ids, wasLinked: isLinked || previous?.wasLinked === true, atMs });
+      this.#members.set(name, { epoch, ids, wasLinked: isLinked || previous?.wasLinked === true, atMs: nowMs });
     }
     // `announced` has an entry for every current member, even one that has announced nothing.
     const relevant = [...this.#members].filter(
-      ([name, member]) => announced.has(name) || (member.wasLinked && atMs - member.atMs < departedGraceMs),
+      ([name, member]) => announced.has(name) || (member.wasLinked && nowMs - member.atMs < departedGraceMs),
     );
     return new Map(relevant.map(([name, { ids }]) => [name, ids]));
   }
@@ -216,8 +216,8 @@ export class KeyAgreement implements KeyChoice {
     const gossiped = this.#gossiped.get(name);
     const ids = member?.epoch === epoch && member.ids?.length ? member.ids : undefined;
     if (gossiped?.epoch !== epoch) return ids;
-    const first = gossiped.hash.toString(16).padStart(8, '0');
-    return ids?.[0] === first ? ids : [first];
+    const currentKeyId = gossiped.hash.toString(16).padStart(8, '0');
+    return ids?.[0] === currentKeyId ? ids : [currentKeyId];
   }
 
   #announceUse(): void {

@@ -11,11 +11,11 @@ import { coreTag } from '../node-version.js';
 import { type KeyAgreement, type BlockingMembers, secretsTable } from './key-agreement.js';
 import { secretMetrics } from './secret-metrics.js';
 
-/** Dependencies of the converter. `key` is the id of this node's current data key. */
+/** Dependencies of the converter. `currentKeyId` is the id of this node's current data key. */
 export interface ConverterParts {
   readonly keys: DataKeys;
   readonly agreement: KeyAgreement;
-  readonly key: string;
+  readonly currentKeyId: string;
 }
 
 /**
@@ -55,7 +55,7 @@ export class SecretConverter {
   readonly #parts: ConverterParts;
   readonly #cancel: CancelTimer;
   /** The conversion marker of each member at the time of this node's last erasure. */
-  readonly #erasedAfter = new Map<string, string>();
+  readonly #markersAtLastErasure = new Map<string, string>();
   /** The key that was current when the logs were last erased. */
   #erasedKey: string | undefined;
   /** Since when all members have had the same key, on the monotonic clock. `undefined` while they disagree. */
@@ -65,8 +65,8 @@ export class SecretConverter {
   /**
    * True if all members had converted in the previous round, so the replicas on this node have had time to catch up.
    */
-  #wasConverted = false;
-  #isRunning = false;
+  #wereAllConverted = false;
+  #isRoundRunning = false;
   /**
    * True if the node has a single key, and nothing suggests that any secret is not encrypted with it. That holds after
    * a start without data or after a completed conversion, until an old value is seen. While it is true, a round that
@@ -90,9 +90,9 @@ export class SecretConverter {
     // These two tables exist even on a new node, and hold no secrets.
     const isEmpty =
       isCore || [...(host.storage?.state.tables() ?? [])].every((name) => name === clockTable || name === joinTable);
-    this.#isKnownEncrypted = (isEmpty || this.#erasedKey === parts.key) && parts.keys.ids.length === 1;
+    this.#isKnownEncrypted = (isEmpty || this.#erasedKey === parts.currentKeyId) && parts.keys.ids.length === 1;
     if (this.#erasedKey !== undefined) parts.agreement.onCompleted(this.#erasedKey);
-    parts.keys.isNew = this.#erasedKey !== parts.key;
+    parts.keys.isConversionPending = this.#erasedKey !== parts.currentKeyId;
     this.#cancel = every(host.parts.clock, roundMs, () => void this.#runRound());
     this.#report(['this node has not looked at its secrets yet', waitRemedy]);
     parts.keys.oldValueListeners.add(() => this.#onOldValue());
@@ -110,33 +110,33 @@ export class SecretConverter {
   #onOldValue(): void {
     if (!this.#isKnownEncrypted) return;
     this.#isKnownEncrypted = false;
-    this.#report([`they are being encrypted with the data key ${this.#parts.key}`, waitRemedy]);
+    this.#report([`they are being encrypted with the data key ${this.#parts.currentKeyId}`, waitRemedy]);
   }
 
   async #runRound(): Promise<void> {
     // A failed start does not run the stop hooks, so the timer must be cancelled here.
     if (this.#host.state === 'stopped') this.stop();
-    if (this.#isRunning || this.#host.state !== 'running') return;
-    this.#isRunning = true;
+    if (this.#isRoundRunning || this.#host.state !== 'running') return;
+    this.#isRoundRunning = true;
     try {
       this.#report(await this.#advance());
     } catch (error) {
       this.#report([`their encryption failed: ${withoutCode(errorText(error))}`, 'mend the cause; it is retried']);
     }
-    this.#isRunning = false;
+    this.#isRoundRunning = false;
   }
 
   /** Performs the steps of one round. Returns the first obstacle, or `undefined` if all are complete. */
   async #advance(): Promise<Obstacle | undefined> {
-    const { agreement, key } = this.#parts;
-    const wasConverted = this.#wasConverted;
-    this.#wasConverted = false;
-    agreement.store();
-    const others = agreement.findBlockingMembers();
+    const { agreement, currentKeyId: key } = this.#parts;
+    const wereAllConverted = this.#wereAllConverted;
+    this.#wereAllConverted = false;
+    agreement.announceAndStoreUsedKey();
+    const blockingMembers = agreement.findBlockingMembers();
     // A member that still has another key, or none, in a second round is not merely starting. It may have stored
     // secrets that are not encrypted with this node's key.
-    if (others.different.length > 0 && this.#lastRoundNeededOperator) this.#isKnownEncrypted = false;
-    const disagreement = findDisagreement(key, others);
+    if (blockingMembers.different.length > 0 && this.#lastRoundNeededOperator) this.#isKnownEncrypted = false;
+    const disagreement = findDisagreement(key, blockingMembers);
     if (disagreement !== undefined) {
       this.#agreedAt = undefined;
       agreement.setConverted(undefined);
@@ -147,17 +147,19 @@ export class SecretConverter {
     const hasAgreedLongEnough = now - this.#agreedAt >= agreementDelayMs;
     if (!(await this.#convert(hasAgreedLongEnough))) return [this.#describeWork(), waitRemedy];
     const markers = agreement.readConverted();
-    const unconvertedMembers = [...markers].flatMap(([name, mark]) => (mark === undefined ? name : []));
+    const unconvertedMembers = [...markers].flatMap(([name, marker]) => (marker === undefined ? name : []));
     if (unconvertedMembers.length > 0) return this.#explainUnconverted(unconvertedMembers);
-    this.#wasConverted = true;
-    const newConversions = [...markers].filter(([name, mark]) => mark !== '' && mark !== this.#erasedAfter.get(name));
+    this.#wereAllConverted = true;
+    const newConversions = [...markers].filter(
+      ([name, marker]) => marker !== '' && marker !== this.#markersAtLastErasure.get(name),
+    );
     // A new conversion means that old values existed, and this node's disk may still hold replicas of them. A node
     // without storage has none.
     if (newConversions.length > 0 && this.#host.storage !== undefined) this.#isKnownEncrypted = false;
     if (this.#erasedKey === key && newConversions.length === 0) return undefined;
-    if (!hasAgreedLongEnough || !wasConverted) return notErased;
+    if (!hasAgreedLongEnough || !wereAllConverted) return notErased;
     await this.#erase();
-    for (const [name, mark = ''] of newConversions) this.#erasedAfter.set(name, mark);
+    for (const [name, marker = ''] of newConversions) this.#markersAtLastErasure.set(name, marker);
     return undefined;
   }
 
@@ -166,7 +168,7 @@ export class SecretConverter {
    * secrets again, for example after a restart or when devices have moved between nodes.
    */
   #describeWork(): string {
-    const { key } = this.#parts;
+    const { currentKeyId: key } = this.#parts;
     if (this.#erasedKey !== key) return `they are being encrypted with the data key ${key}`;
     return `they were all encrypted with the data key ${key} at the last check, and are being checked again`;
   }
@@ -176,7 +178,7 @@ export class SecretConverter {
    * a member without one.
    */
   #explainUnconverted(unconvertedMembers: readonly string[]): Obstacle {
-    const { key } = this.#parts;
+    const { currentKeyId: key } = this.#parts;
     const { links } = this.#host.clusterParts;
     const unlinked = unconvertedMembers.filter(
       (name) => name !== this.#host.name && links.findLink(name) === undefined,
@@ -193,7 +195,7 @@ export class SecretConverter {
    * converted.
    */
   async #convert(mayWrite: boolean): Promise<boolean> {
-    const { keys, agreement, key } = this.#parts;
+    const { keys, agreement, currentKeyId: key } = this.#parts;
     let isConverted = true;
     for (const holder of keys.holders) {
       if (await holder.isConverted(key)) continue;
@@ -206,7 +208,7 @@ export class SecretConverter {
   }
 
   async #erase(): Promise<void> {
-    const { keys, key } = this.#parts;
+    const { keys, currentKeyId: key } = this.#parts;
     const state = this.#host.storage?.state;
     // Clear the record of the last erasure first, so that this erasure is repeated if the node crashes during it.
     state?.table(secretsTable).put('erased', textToBytes(''));
@@ -225,7 +227,7 @@ export class SecretConverter {
    */
   #report(obstacle: Obstacle | undefined): void {
     const { metrics } = this.#host.parts;
-    secretMetrics.encrypted.in(metrics, { key: this.#parts.key }).set(obstacle === undefined ? 1 : 0);
+    secretMetrics.encrypted.in(metrics, { key: this.#parts.currentKeyId }).set(obstacle === undefined ? 1 : 0);
     const needsOperator = obstacle !== undefined && obstacle[1] !== waitRemedy;
     // While all secrets are known to be encrypted, warn only if two consecutive rounds have needed an operator.
     const isQuiet = this.#isKnownEncrypted && !(needsOperator && this.#lastRoundNeededOperator);

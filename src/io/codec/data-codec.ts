@@ -11,7 +11,7 @@ import {
   isData,
   notData,
   type Replacer,
-  toOwnData,
+  toDataOfThisRealm,
 } from '../../base/data.js';
 import { ClusterError } from '../../base/errors.js';
 import { textToBytes } from '../../base/text.js';
@@ -30,7 +30,7 @@ export const fieldsMax = 65_535;
  */
 export function toEncodable(value: unknown, replace: Replacer = encodeInstance): unknown {
   try {
-    const data = toOwnData(value, replace);
+    const data = toDataOfThisRealm(value, replace);
     if (data !== notData) return data;
   } catch {
     // A getter or `toJSON` threw. The search below reports it.
@@ -61,9 +61,9 @@ export function countConversions(): number {
 /**
  * Like `toEncodable`, for the MessagePack that nodes exchange and streams store. It also puts registered classes into
  * envelopes, and enforces `fieldsMax`. `check` is called for each field that may exceed that limit. A caller that
- * passes its own function MUST call `checkWidth` from it.
+ * passes its own function MUST call `checkFieldLimits` from it.
  */
-export function toPackable(value: unknown, check: CheckFieldLimits = checkWidth): unknown {
+export function toPackable(value: unknown, check: CheckFieldLimits = checkFieldLimits): unknown {
   try {
     if (isData(value, 0, check)) return value;
   } catch (error) {
@@ -84,12 +84,12 @@ export function isNameTooLong(name: string): boolean {
 
 /**
  * Throws `invalid-value` if the name of a field has more than `fieldsMax` bytes, or if its object has more than
- * `fieldsMax` fields. `count` is the number of fields up to and including this one. For speed, the traversal of a value
+ * `fieldsMax` fields. `fieldNumber` is the number of fields up to and including this one. For speed, the traversal of a value
  * calls this only if the name is long or that number is high.
  */
-export function checkWidth(name: string, count: number): void {
+export function checkFieldLimits(name: string, fieldNumber: number): void {
   const isLong = isNameTooLong(name);
-  if (!isLong && count <= fieldsMax) return;
+  if (!isLong && fieldNumber <= fieldsMax) return;
   const reason = isLong
     ? `the name of a field may have at most ${fieldsMax} bytes; use a Map`
     : `an object may have at most ${fieldsMax} fields; use a Map or a list`;

@@ -19,7 +19,7 @@ import { wasWide } from './wide-objects.js';
 /** Steps per chunk. Writing a chunk takes a few milliseconds. */
 const stepsPerChunk = 16_384;
 /** The higher threshold for responses. See `writeResponseJson`. */
-const responseSteps = 4 * stepsPerChunk;
+const responseStepsMax = 4 * stepsPerChunk;
 /**
  * The cost model: the extra steps for each object or array, how many characters or bytes make one step, and the steps
  * for each byte of a typed array that `JSON.stringify` writes as a field with its index.
@@ -45,7 +45,7 @@ export function writeJson(clock: Clock, value: unknown): string | Promise<string
  * long response.
  */
 export function writeResponseJson(clock: Clock, value: unknown): string | Promise<string> {
-  return findShortJson(value, responseSteps) ?? findCodecQueue(clock).run(toJsonInSlices(value));
+  return findShortJson(value, responseStepsMax) ?? findCodecQueue(clock).run(toJsonInSlices(value));
 }
 
 /** The strings to write before and after the JSON of a value. */
@@ -63,7 +63,7 @@ export function writeJsonToSend(clock: Clock, value: unknown, affixes = noAffixe
 
 /** Like `writeJsonToSend`, with the threshold of `writeResponseJson`. */
 export function writeResponseToSend(clock: Clock, value: unknown, affixes = noAffixes): string | Promise<Uint8Array> {
-  return writeToSend(clock, value, affixes, responseSteps);
+  return writeToSend(clock, value, affixes, responseStepsMax);
 }
 
 function writeToSend(clock: Clock, value: unknown, affixes: JsonAffixes, steps: number): string | Promise<Uint8Array> {
@@ -75,30 +75,30 @@ function writeToSend(clock: Clock, value: unknown, affixes: JsonAffixes, steps: 
 
 /** The result of `toJson`, or `undefined` if that would take long. */
 export function findShortJson(value: unknown, steps = stepsPerChunk): string | undefined {
-  const chunk = new Chunk({ steps, isStandard: false });
+  const chunk = new Chunk({ steps, isLikeStringify: false });
   return chunk.add(value, 0) ? chunk.write(value) : undefined;
 }
 
 /** Whether `toJson` of a value would take long. */
 export function isLongJson(value: unknown): boolean {
-  return !new Chunk({ steps: stepsPerChunk, isStandard: false }).add(value, 0);
+  return !new Chunk({ steps: stepsPerChunk, isLikeStringify: false }).add(value, 0);
 }
 
 /** Whether `JSON.stringify` of a value would take long, by the threshold for responses. */
 export function isLongToStringify(value: unknown): boolean {
-  return !new Chunk({ steps: responseSteps, isStandard: true }).add(value, 0);
+  return !new Chunk({ steps: responseStepsMax, isLikeStringify: true }).add(value, 0);
 }
 
 /** `toJson` that yields regularly. */
 export function* toJsonInSlices(value: unknown, steps = stepsPerChunk): Sliced<string> {
   let json = '';
-  yield* writeValue(value, { steps, isStandard: false, put: (part) => void (json += part) }, 0);
+  yield* writeValue(value, { steps, isLikeStringify: false, put: (part) => void (json += part) }, 0);
   return json;
 }
 
 /** Like `toJsonInSlices`, but returns UTF-8. */
 export function toJsonBytesInSlices(value: unknown, affixes = noAffixes, steps = stepsPerChunk): Sliced<Uint8Array> {
-  return writeUtf8(value, { steps, isStandard: false }, affixes);
+  return writeUtf8(value, { steps, isLikeStringify: false }, affixes);
 }
 
 /**
@@ -106,14 +106,14 @@ export function toJsonBytesInSlices(value: unknown, affixes = noAffixes, steps =
  * number for each byte, leaves maps and sets empty, and throws for a bigint.
  */
 export function stringifyInSlices(value: unknown, steps = stepsPerChunk): Sliced<Uint8Array> {
-  return writeUtf8(value, { steps, isStandard: true }, noAffixes);
+  return writeUtf8(value, { steps, isLikeStringify: true }, noAffixes);
 }
 
 interface Style {
   /** Steps per chunk. */
   readonly steps: number;
   /** True to write like `JSON.stringify`, false to write like `toJson`. */
-  readonly isStandard: boolean;
+  readonly isLikeStringify: boolean;
 }
 
 interface Output extends Style {
@@ -140,16 +140,16 @@ function* writeValue(value: unknown, output: Output, depth: number): Sliced<void
 
 function* writeLong(value: unknown, output: Output, depth: number): Sliced<void> {
   if (typeof value === 'string') yield* writeString(value, output);
-  else if (value instanceof Uint8Array && !output.isStandard) yield* writeBytes(value, output);
+  else if (value instanceof Uint8Array && !output.isLikeStringify) yield* writeBytes(value, output);
   // A Node `Buffer`.
-  else if (value instanceof Uint8Array && hasOwnJson(value)) yield* writeMembers(value, bufferForm, output, depth + 1);
+  else if (value instanceof Uint8Array && hasToJson(value)) yield* writeMembers(value, bufferFormat, output, depth + 1);
   else if (typeof value !== 'object' || value === null || !hasMembers(value, output) || depth > depthMax) {
     output.put(writeWhole(value, output));
-  } else if (isList(value, output)) yield* writeMembers(value, listForm, output, depth + 1);
-  else yield* writeMembers(eachField(value), objectForm, output, depth + 1);
+  } else if (isList(value, output)) yield* writeMembers(value, listFormat, output, depth + 1);
+  else yield* writeMembers(eachField(value), objectFormat, output, depth + 1);
 }
 
-function writeWhole(value: unknown, { isStandard }: Style): string {
+function writeWhole(value: unknown, { isLikeStringify: isStandard }: Style): string {
   return isStandard ? stringify(value) : toJson(value);
 }
 
@@ -181,7 +181,7 @@ class Chunk {
 
   #addObject(value: object, depth: number): boolean {
     this.#stepsLeft -= nestedSteps;
-    if (depth > depthMax || hasOwnJson(value)) return this.#addOpaque(value);
+    if (depth > depthMax || hasToJson(value)) return this.#addOpaque(value);
     if (Array.isArray(value)) {
       for (let at = 0; at < value.length; at += 1) if (!this.add(value[at], depth + 1)) return false;
     } else if (isPlainObject(value)) {
@@ -205,8 +205,9 @@ class Chunk {
 
   #addOpaque(value: object): boolean {
     this.#isPlain = false;
-    if (this.#style.isStandard && ArrayBuffer.isView(value)) this.#stepsLeft -= value.byteLength * stepsPerIndexedByte;
-    else if (value instanceof Uint8Array) this.#stepsLeft -= value.length / bytesPerStep;
+    if (this.#style.isLikeStringify && ArrayBuffer.isView(value)) {
+      this.#stepsLeft -= value.byteLength * stepsPerIndexedByte;
+    } else if (value instanceof Uint8Array) this.#stepsLeft -= value.length / bytesPerStep;
     else if (ArrayBuffer.isView(value)) this.#stepsLeft -= value.byteLength;
     // Usually a date, which takes as long to format as ten numbers.
     else this.#stepsLeft -= 10;
@@ -225,14 +226,14 @@ interface ContainerFormat<Member> {
   readonly join: (members: Member[]) => object;
 }
 
-const listForm: ContainerFormat<unknown> = {
+const listFormat: ContainerFormat<unknown> = {
   affixes: ['[', ']'],
   toValue: (item) => item,
   toName: () => '',
   join: (items) => items,
 };
-const bufferForm: ContainerFormat<unknown> = { ...listForm, affixes: ['{"type":"Buffer","data":[', ']}'] };
-const objectForm: ContainerFormat<readonly [string, unknown]> = {
+const bufferFormat: ContainerFormat<unknown> = { ...listFormat, affixes: ['{"type":"Buffer","data":[', ']}'] };
+const objectFormat: ContainerFormat<readonly [string, unknown]> = {
   affixes: ['{', '}'],
   toValue: ([, value]) => value,
   toName: ([name]) => `${JSON.stringify(name)}:`,
@@ -322,13 +323,13 @@ function canSplit(value: unknown, style: Style): boolean {
 }
 
 function hasMembers(value: object, style: Style): boolean {
-  return !hasOwnJson(value) && (isList(value, style) || isPlainObject(value) || ArrayBuffer.isView(value));
+  return !hasToJson(value) && (isList(value, style) || isPlainObject(value) || ArrayBuffer.isView(value));
 }
 
-function hasOwnJson(value: object): boolean {
+function hasToJson(value: object): boolean {
   return 'toJSON' in value && typeof value.toJSON === 'function';
 }
 
-function isList(value: object, { isStandard }: Style): value is Iterable<unknown> {
+function isList(value: object, { isLikeStringify: isStandard }: Style): value is Iterable<unknown> {
   return Array.isArray(value) || (!isStandard && (value instanceof Map || value instanceof Set));
 }

@@ -8,7 +8,7 @@
  * the bytes. Only one string is cached, the most recent.
  */
 import { dataDepthMax, isData } from '../../base/data.js';
-import { toLiveBytes } from '../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../base/heap-bytes.js';
 import { finishNow, type Sliced } from '../../base/time/slices.js';
 import { isSelfContained } from './msgpack-forms.js';
 import { packInSlices } from './sliced-writer.js';
@@ -36,7 +36,7 @@ interface CacheEntry {
 
 interface SearchResult {
   readonly value: unknown;
-  readonly note: CacheEntry;
+  readonly entry: CacheEntry;
   readonly depth: number;
 }
 
@@ -51,11 +51,11 @@ let newestString: { readonly bytes: WeakRef<Uint8Array>; readonly byBytes: WeakM
 let liveCount = 0;
 /** Searches without a hit that remain until the cache is cleared. At 0, `packKnown` does not search. */
 let missesLeft = 0;
-const collected = new FinalizationRegistry<undefined>(() => void (liveCount -= 1));
+const collectionCounter = new FinalizationRegistry<undefined>(() => void (liveCount -= 1));
 
 /** Whether encoding a value would take long. It stops traversing at the threshold. */
 export function isHeavy(value: unknown): boolean {
-  return toLiveBytes(value, heavyBytes, false) > heavyBytes;
+  return estimateMutableBytes(value, heavyBytes, false) > heavyBytes;
 }
 
 /** `isHeavy` for a string. False for all other values. */
@@ -102,7 +102,7 @@ function rememberString(text: string, bytes: Uint8Array): void {
 function searchWhileAlive(key: object): void {
   liveCount += 1;
   missesLeft = missesMax;
-  collected.register(key, undefined);
+  collectionCounter.register(key, undefined);
 }
 
 /**
@@ -132,7 +132,7 @@ function searchAndPack(message: unknown): Uint8Array | undefined {
   try {
     const found = new Search().run(message);
     if (found === undefined) return undefined;
-    const { value, note: entry, depth } = found;
+    const { value, entry, depth } = found;
     const { snapshot } = entry;
     if (snapshot !== undefined && (depth + snapshot.depth > dataDepthMax || !snapshot.matches(value))) return undefined;
     missesLeft = missesMax;
@@ -168,7 +168,7 @@ class Search {
     if (this.#partsLeft < 0 || depth >= dataDepthMax) return false;
     const entry = this.#found === undefined ? findEntry(value) : undefined;
     if (entry !== undefined) {
-      this.#found = { value, note: entry, depth };
+      this.#found = { value, entry: entry, depth };
       return true;
     }
     return typeof value === 'object' && value !== null ? this.#visitInside(value, depth) : isData(value, depth);

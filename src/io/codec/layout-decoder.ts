@@ -31,7 +31,7 @@ const depthMax = 8;
 export class LayoutDecoder {
   readonly #codec: StoredCodec;
   readonly #reader = new LeafReader();
-  readonly #raw = new RawReader();
+  readonly #bufferReader = new RawReader();
   /** The compiled readers, newest first. */
   #layouts: readonly LayoutReader[] = [];
   #misses = 0;
@@ -53,7 +53,7 @@ export class LayoutDecoder {
     // Both readers keep a reference to their last input, which must not keep a large buffer alive. A buffer above
     // `retainedBytesMax` is therefore not given to `RawReader`, and `LeafReader` is reset after reading it.
     const isRaw = bytes[start] === plainByte && looksLikeBuffer(bytes, start, end) && bytes.length <= retainedBytesMax;
-    const raw = isRaw ? this.#raw.read(bytes, start, end) : undefined;
+    const raw = isRaw ? this.#bufferReader.read(bytes, start, end) : undefined;
     if (raw !== undefined) return raw;
     const reader = this.#reader;
     for (const layout of this.#layouts) {
@@ -114,10 +114,10 @@ class LayoutCompiler {
     const { at, view } = reader;
     const kind = view.getUint8(at);
     // MessagePack types: 0x80 to 0x8f are short maps, 0x90 to 0x9f short arrays, 0xdc is array16 and 0xde is map16.
-    const isLong = kind === 0xdc || kind === 0xde;
-    if (isLong || (kind >= 0x80 && kind < 0xa0)) {
-      reader.at = at + (isLong ? 3 : 1);
-      const count = isLong ? view.getUint16(at + 1) : kind & 0x0f;
+    const has16BitCount = kind === 0xdc || kind === 0xde;
+    if (has16BitCount || (kind >= 0x80 && kind < 0xa0)) {
+      reader.at = at + (has16BitCount ? 3 : 1);
+      const count = has16BitCount ? view.getUint16(at + 1) : kind & 0x0f;
       return depth < depthMax ? this.#compileItems(count, kind === 0xde || kind < 0x90, depth + 1) : undefined;
     }
     if (reader.readLeaf(at) === undefined) return undefined;

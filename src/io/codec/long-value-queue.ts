@@ -14,7 +14,7 @@ import type { Sliced } from '../../base/time/slices.js';
 import type { Codec, LaneCodec } from './api.js';
 import { rememberBytes } from './known-bytes.js';
 import { inlineByte, plainByte } from './msgpack-forms.js';
-import { looksRaw } from './raw-values.js';
+import { looksLikeByteArray } from './raw-values.js';
 import { findCodecQueue } from './codec-queue.js';
 
 /** Size from which a value is long. A shorter value is decoded synchronously, which is fastest. */
@@ -45,7 +45,10 @@ export interface QueueDecoder extends Pick<Codec, 'decode'> {
 export function isLongValue({ bytes, dataStart, dataEnd }: PayloadView): boolean {
   if (dataEnd - dataStart < longValueBytes) return false;
   // A value that is just a byte array is only copied, which is fast, so it never counts as long.
-  return bytes[dataStart] === inlineByte || (bytes[dataStart] === plainByte && !looksRaw(bytes, dataStart, dataEnd));
+  return (
+    bytes[dataStart] === inlineByte ||
+    (bytes[dataStart] === plainByte && !looksLikeByteArray(bytes, dataStart, dataEnd))
+  );
 }
 
 /**

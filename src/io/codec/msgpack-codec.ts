@@ -14,7 +14,7 @@ import {
   inlineByte,
   type MsgpackForms,
   pack,
-  packBriefly,
+  packToReusedBuffer,
   plainByte,
   toBufferRange,
   unpack,
@@ -94,9 +94,9 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
     // `toPackable` validates the value and converts its class instances. It also increments a global counter for each
     // `Map` that it meets. If the counter is unchanged, the value has no `Map`, and `this.pack` need not search it for
     // one.
-    const mapCount = countCheckedMaps();
+    const mapCountBefore = countCheckedMaps();
     const data = toPackable(value);
-    return countCheckedMaps() === mapCount ? pack(this.#plain, data, plainByte) : this.pack(data);
+    return countCheckedMaps() === mapCountBefore ? pack(this.#plain, data, plainByte) : this.pack(data);
   }
 
   *encodeInSlices(value: unknown): Sliced<Uint8Array> {
@@ -114,7 +114,7 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
 
   /** Like `pack`, but the result is valid only until the next call. */
   packTransient(value: unknown): Uint8Array {
-    return hasMap(value) ? this.pack(value) : packBriefly(this.#plain, value, plainByte);
+    return hasMap(value) ? this.pack(value) : packToReusedBuffer(this.#plain, value, plainByte);
   }
 
   decode(bytes: Uint8Array): unknown {

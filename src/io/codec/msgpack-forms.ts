@@ -62,7 +62,7 @@ export function pack(packr: Packr, value: unknown, form: number): Uint8Array {
 }
 
 /** Like `pack`, but reuses the buffer, so the next value overwrites the result. */
-export function packBriefly(packr: Packr, value: unknown, form: number): Uint8Array {
+export function packToReusedBuffer(packr: Packr, value: unknown, form: number): Uint8Array {
   const packed = packBorrowed(packr, value, RESERVE_START_SPACE + 1);
   const bytes = packed.subarray(packed.start, packed.end);
   bytes[0] = form;
@@ -86,7 +86,7 @@ export function packInto(packr: Packr, value: unknown, form: number, writer: Byt
 }
 
 /** Like `packInto`, but without a form byte, for a part of a value. */
-export function packBare(packr: Packr, value: unknown, writer: ByteWriter): void {
+export function packWithoutFormByte(packr: Packr, value: unknown, writer: ByteWriter): void {
   writeBorrowed(packBorrowed(packr, value), writer);
 }
 

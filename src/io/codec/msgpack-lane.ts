@@ -13,7 +13,7 @@ import { isWellFormed } from '../../base/text.js';
 import type { Sliced } from '../../base/time/slices.js';
 import { type LaneDecoder, type LaneEncoder, lentBytesMax } from './api.js';
 import { unwrapInstances } from './class-envelope.js';
-import { checkWidth, malformed, toPackable } from './data-codec.js';
+import { checkFieldLimits, malformed, toPackable } from './data-codec.js';
 import { gcTrigger } from './gc-trigger.js';
 import { isHeavyString, packKnown } from './known-bytes.js';
 import {
@@ -39,7 +39,7 @@ import {
 } from './msgpack-scan.js';
 import { notRead, RecordReader } from './record-reader.js';
 import { RecordWriter } from './record-writer.js';
-import { isRaw, looksRaw, RawReader, writeRaw } from './raw-values.js';
+import { isByteArray, looksLikeByteArray, RawReader, writeByteArray } from './raw-values.js';
 import { readShape, shapeMark, shapesMax } from './shape.js';
 import { ShapeCache } from './shape-cache.js';
 import { ShapeDecoder, TailReader } from './shape-decoder.js';
@@ -90,7 +90,7 @@ export class SharedEncoder implements LaneEncoder {
     this.#shapes = hasShapes
       ? new ShapeCache({
           define: (bytes) => this.#definitions.push(bytes),
-          isData: (value) => isData(value, 0, checkWidth),
+          isData: (value) => isData(value, 0, checkFieldLimits),
           pack: (value) => codec.packTransient(value),
         })
       : undefined;
@@ -119,7 +119,7 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   encode(value: unknown): Uint8Array {
-    const cached = this.#packKnown(value);
+    const cached = this.#packLargeValue(value);
     if (cached !== undefined) return cached;
     // Short values share a block, because allocating an array for each takes ten times as long.
     const block = this.#block ?? new ByteWriter(blockBytes);
@@ -133,22 +133,22 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   encodeInto(value: unknown, writer: ByteWriter): void {
-    const cached = this.#packKnown(value);
+    const cached = this.#packLargeValue(value);
     if (cached !== undefined) return writePacked(cached, writer);
     if (this.#tryFastPaths(value, writer)) return;
-    if (!isRaw(value)) return this.#packInto(value, writer);
-    writeRaw(value, writer);
+    if (!isByteArray(value)) return this.#packInto(value, writer);
+    writeByteArray(value, writer);
     this.needed = 0;
   }
 
   encodeLent(value: unknown): Uint8Array {
-    const cached = this.#packKnown(value);
+    const cached = this.#packLargeValue(value);
     if (cached !== undefined) return cached;
     const writer = this.#reusableBuffer ?? new ByteWriter(blockBytes);
     this.#reusableBuffer = undefined;
     writer.reset();
-    // Unlike `encodeInto`, do not use `writeRaw`. This method encodes the values of calls, whose byte arrays must each
-    // have their own memory, but the receiver places the arrays from `writeRaw` in shared blocks.
+    // Unlike `encodeInto`, do not use `writeByteArray`. This method encodes the values of calls, whose byte arrays must each
+    // have their own memory, but the receiver places the arrays from `writeByteArray` in shared blocks.
     if (!this.#tryFastPaths(value, writer)) this.#packInto(value, writer);
     if (writer.length <= lentBytesMax && writer.buffer.length <= retainedBytesMax) this.#reusableBuffer = writer;
     return writer.view();
@@ -191,7 +191,7 @@ export class SharedEncoder implements LaneEncoder {
    * Returns `undefined` for all other values. Such a string is then encoded only once, and its receiver can decode it
    * in slices.
    */
-  #packKnown(value: unknown): Uint8Array | undefined {
+  #packLargeValue(value: unknown): Uint8Array | undefined {
     const cached = isHeavyString(value) ? this.#codec.encode(value) : packKnown(value);
     if (cached !== undefined) this.needed = 0;
     return cached;
@@ -213,7 +213,7 @@ export class SharedEncoder implements LaneEncoder {
 
   /** `toPackable` calls this only for an object with very many fields, or a very long field name. */
   readonly #checkWide: CheckFieldLimits = (name, count) => {
-    checkWidth(name, count);
+    checkFieldLimits(name, count);
     this.#isWide = true;
   };
 
@@ -238,11 +238,11 @@ export class SharedEncoder implements LaneEncoder {
 
   #isRepeated(keys: readonly string[]): boolean {
     if (keys.length > recordKeysMax) return false;
-    const name = keys.join('\u0000');
-    if (name.length > recordKeysLengthMax || !isWellFormed(name)) return false;
-    const count = (this.#keyListCounts.get(name) ?? 0) + 1;
+    const joinedKeys = keys.join('\u0000');
+    if (joinedKeys.length > recordKeysLengthMax || !isWellFormed(joinedKeys)) return false;
+    const count = (this.#keyListCounts.get(joinedKeys) ?? 0) + 1;
     if (this.#keyListCounts.size >= countedKeyListsMax) this.#keyListCounts.clear();
-    this.#keyListCounts.set(name, count);
+    this.#keyListCounts.set(joinedKeys, count);
     return count >= recordThreshold;
   }
 }
@@ -281,7 +281,7 @@ export class SharedDecoder implements LaneDecoder {
   readonly #mode: ScanMode = { records: true, shared: this.#recordSizes };
   /** Reads the *tail* of a shape value: its long strings and untyped leaves, which follow the fixed-size part. */
   readonly #tail: TailReader;
-  readonly #raw = new RawReader();
+  readonly #byteArrayReader = new RawReader();
   readonly #records: RecordReader;
   readonly #heapBytesMax: number;
   /** Remaining heap budget of the current value. Undefined if the value is too short to exceed the limit. */
@@ -311,8 +311,10 @@ export class SharedDecoder implements LaneDecoder {
 
   define(bytes: Uint8Array): boolean {
     const reader = new ByteReader(bytes);
-    const first = reader.varint();
-    return first === shapeMark ? this.#defineShape(reader) : this.#defineRecord(first, reader);
+    const keyCountOrShapeMark = reader.varint();
+    return keyCountOrShapeMark === shapeMark
+      ? this.#defineShape(reader)
+      : this.#defineRecord(keyCountOrShapeMark, reader);
   }
 
   /** Decodes one value. The readers keep a reference to their input, which is released if it is a large buffer. */
@@ -338,7 +340,9 @@ export class SharedDecoder implements LaneDecoder {
   }
 
   *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
-    if (bytes[0] === plainByte && looksRaw(bytes, 0, bytes.length)) return this.decode(bytes, 0, bytes.length);
+    if (bytes[0] === plainByte && looksLikeByteArray(bytes, 0, bytes.length)) {
+      return this.decode(bytes, 0, bytes.length);
+    }
     const readLeaf = (range: ByteRange): unknown => this.#unpack(range);
     const shared = this.#structures.slice(0, this.#recordSizes.length);
     const { onUnknownClass } = this.#codec;
@@ -378,15 +382,18 @@ export class SharedDecoder implements LaneDecoder {
     if (this.#heapBytesLeft === undefined) return;
     const form = bytes[start];
     const mode = form === sharedByte ? this.#mode : form === plainByte ? plainMode : inlineMode;
-    const weight = this.#scanner.estimateHeap({ bytes, start: start + 1, end }, mode, this.#heapBytesLeft);
+    const heapBytesOrError = this.#scanner.estimateHeap({ bytes, start: start + 1, end }, mode, this.#heapBytesLeft);
     // A string is the error message for malformed bytes.
-    if (typeof weight === 'string') throw malformed(this.#codec.name, weight);
-    this.#heapBytesLeft -= weight;
+    if (typeof heapBytesOrError === 'string') throw malformed(this.#codec.name, heapBytesOrError);
+    this.#heapBytesLeft -= heapBytesOrError;
     if (this.#heapBytesLeft < 0) throw tooManyParts(this.#heapBytesMax);
   }
 
   #decodeSelfContained(bytes: Uint8Array, start: number, end: number, form: number | undefined): unknown {
-    const raw = form === plainByte && looksRaw(bytes, start, end) ? this.#raw.read(bytes, start, end) : undefined;
+    const raw =
+      form === plainByte && looksLikeByteArray(bytes, start, end)
+        ? this.#byteArrayReader.read(bytes, start, end)
+        : undefined;
     return raw ?? this.#codec.decodeRange(bytes, start, end);
   }
 

@@ -4,7 +4,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { Sliced } from '../../base/time/slices.js';
 import type { Codec } from './api.js';
 import { malformed, toEncodable } from './data-codec.js';
-import { releaseLongBuffer, packBare, unpack } from './msgpack-forms.js';
+import { releaseLongBuffer, packWithoutFormByte, unpack } from './msgpack-forms.js';
 import { MsgpackScanner, plainMode } from './msgpack-scan.js';
 import { packForeignInSlices } from './sliced-writer.js';
 
@@ -36,7 +36,7 @@ class PlainMsgpackCodec implements Codec {
     yield;
     const leafPackr = new Packr(options);
     const bytes = yield* packForeignInSlices(data, (leaf, writer) =>
-      packBare(leafPackr, convertLongIntegers(leaf), writer),
+      packWithoutFormByte(leafPackr, convertLongIntegers(leaf), writer),
     );
     return bytes ?? this.encode(data);
   }

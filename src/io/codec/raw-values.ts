@@ -11,7 +11,7 @@ import { plainByte } from './msgpack-forms.js';
  * each side. The format is still msgpackr's, so every decoder reads it: `bin` for a Buffer, and an extension for a
  * plain `Uint8Array`.
  */
-export function isRaw(value: unknown): value is Uint8Array {
+export function isByteArray(value: unknown): value is Uint8Array {
   if (!(value instanceof Uint8Array)) return false;
   // A subclass may have more state than its bytes, so leave it to the general path.
   const prototype: unknown = Object.getPrototypeOf(value);
@@ -22,7 +22,7 @@ export function isRaw(value: unknown): value is Uint8Array {
  * Writes a byte array as a value: the form byte, the token and length, the extension type unless it is a Buffer, and
  * the bytes.
  */
-export function writeRaw(value: Uint8Array, writer: ByteWriter): void {
+export function writeByteArray(value: Uint8Array, writer: ByteWriter): void {
   const isBuffer = value instanceof Buffer;
   const token = isBuffer ? bin8 : ext8;
   const length = isBuffer ? value.length : value.length + 1;
@@ -48,7 +48,7 @@ export function looksLikeBuffer(bytes: Uint8Array, start: number, end: number): 
 }
 
 /** Whether a received value in the plain form begins like a Buffer or a plain `Uint8Array`. */
-export function looksRaw(bytes: Uint8Array, start: number, end: number): boolean {
+export function looksLikeByteArray(bytes: Uint8Array, start: number, end: number): boolean {
   const token = bytes[start + 1] ?? 0;
   if (token < ext8 || token > ext32) return looksLikeBuffer(bytes, start, end);
   const at = start + 2 + (1 << (token - ext8));
@@ -65,7 +65,7 @@ export class RawReader {
   readonly #small = new BlockAllocator(smallBlockBytes);
   readonly #large = new BlockAllocator(largeBlockBytes);
 
-  /** Reads a value that `looksRaw` has accepted. Returns `undefined` if its length field is wrong. */
+  /** Reads a value that `looksLikeByteArray` has accepted. Returns `undefined` if its length field is wrong. */
   read(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
     const token = bytes[start + 1] ?? 0;
     const isBuffer = token < ext8;

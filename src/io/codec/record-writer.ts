@@ -29,7 +29,7 @@ export class RecordWriter {
   /** Adds the next record of the lane. `__proto__` MUST NOT be among its keys. */
   define(keys: readonly string[]): void {
     const predictions = keys.map((): Prediction => ({ record: undefined, isMixed: false }));
-    this.#records.push({ token: firstRecordToken + this.#records.length, keys, places: predictions });
+    this.#records.push({ token: firstRecordToken + this.#records.length, keys, predictions: predictions });
   }
 
   /**
@@ -222,11 +222,7 @@ export class RecordWriter {
    * - `other` if it has different keys. Nothing is written, and the caller can try another record.
    * - `no` if something in it needs the general path.
    */
-  #writeRecord(
-    value: Fields,
-    { token, keys, places: predictions }: KnownRecord,
-    depth: number,
-  ): 'whole' | 'other' | 'no' {
+  #writeRecord(value: Fields, { token, keys, predictions }: KnownRecord, depth: number): 'whole' | 'other' | 'no' {
     const start = this.#at;
     this.#bytes[start] = token;
     this.#at = start + 1;
@@ -263,11 +259,11 @@ export class RecordWriter {
   }
 }
 
-/** A defined record. `token` is the byte that refers to it. `places` has one entry for each key. */
+/** A defined record. `token` is the byte that refers to it. `predictions` has one entry for each key. */
 interface KnownRecord {
   readonly token: number;
   readonly keys: readonly string[];
-  readonly places: readonly Prediction[];
+  readonly predictions: readonly Prediction[];
 }
 
 /** The prediction state of one position in a value: a key of a record, or the items of an array under that key. */

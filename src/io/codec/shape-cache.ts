@@ -57,7 +57,7 @@ export class ShapeCache {
 
   /** Number of definitions that a receiver of the last written value needs. */
   get needed(): number {
-    return this.#last?.definitions ?? 0;
+    return this.#last?.definitionsNeeded ?? 0;
   }
 
   /**
@@ -135,7 +135,7 @@ export class ShapeCache {
     const write = this.#generate(shape, this.#shapeCount);
     if (write === undefined) return undefined;
     const bytesMax = encodedBytesMax(shape);
-    const known = { shape, write, bytesMax, definitions: this.#host.define(shapeToBytes(shape)) };
+    const known = { shape, write, bytesMax, definitionsNeeded: this.#host.define(shapeToBytes(shape)) };
     this.#shapeCount += 1;
     const firstKey = shape.keys[0] ?? '';
     const narrower = this.#shapes.get(signature);
@@ -145,9 +145,9 @@ export class ShapeCache {
     return known;
   }
 
-  #generate(shape: ObjectShape, number: number): ShapeWriter | undefined {
+  #generate(shape: ObjectShape, shapeNumber: number): ShapeWriter | undefined {
     try {
-      return generateWriter(shape, number);
+      return generateWriter(shape, shapeNumber);
     } catch {
       // Code generation has been forbidden since the codec was created, so stop learning shapes.
       this.#canGenerateCode = false;
@@ -162,7 +162,7 @@ interface KnownShape {
   /** Maximum number of bytes that the writer stores directly, without the tail. */
   readonly bytesMax: number;
   /** Number of definitions up to and including that of this shape. */
-  readonly definitions: number;
+  readonly definitionsNeeded: number;
 }
 
 interface CandidateShape {

@@ -169,16 +169,16 @@ export function generateReader(shape: ObjectShape): ShapeReader {
       `const n${index} = b[s + ${offset}], q${index} = n${index} === ${inTailMark} ? ${before} : ${before} + n${index};`,
     );
   });
-  const run = stringLeaves.length === 0 ? '0' : `q${stringLeaves.length - 1}`;
-  lines.push(`const from = s + ${fixedBytes}, to = from + ${run};`, 'if (to > e) return undefined;');
+  const runLength = stringLeaves.length === 0 ? '0' : `q${stringLeaves.length - 1}`;
+  lines.push(`const from = s + ${fixedBytes}, to = from + ${runLength};`, 'if (to > e) return undefined;');
   if (stringLeaves.length > 0) lines.push('const run = latin1Slice.call(b, from, to);');
   lines.push(
     'tail.begin(b, to, e);',
     `const v = ${literalOf(shape, { offsets: leaves.map(({ offset }) => offset) })};`,
   );
   lines.push('return tail.isDone ? v : undefined;');
-  const text = `return function read(b, s, e, tail) {\nconst d = tail.view;\n${lines.join('\n')}\n};`;
-  return generate<ShapeReader>(text, { latin1Slice });
+  const source = `return function read(b, s, e, tail) {\nconst d = tail.view;\n${lines.join('\n')}\n};`;
+  return generate<ShapeReader>(source, { latin1Slice });
 }
 
 /**
@@ -195,7 +195,7 @@ const { latin1Slice, utf8Slice } = Buffer.prototype;
  */
 interface Cursor {
   readonly offsets: readonly number[];
-  leaf?: number;
+  leafIndex?: number;
   text?: number;
 }
 
@@ -211,16 +211,16 @@ function literalOf(node: ShapeNode, cursor: Cursor): string {
     );
     return `{${parts.join(', ')}}`;
   }
-  const leaf = cursor.leaf ?? 0;
-  const offset = cursor.offsets[leaf];
-  cursor.leaf = leaf + 1;
+  const leafIndex = cursor.leafIndex ?? 0;
+  const offset = cursor.offsets[leafIndex];
+  cursor.leafIndex = leafIndex + 1;
   if (node === 'int') return `d.getInt32(s + ${offset})`;
   if (node === 'float') return `d.getFloat64(s + ${offset})`;
   if (node === 'flag') return `b[s + ${offset}] === 1`;
   if (node === 'any') return 'tail.any()';
-  const text = cursor.text ?? 0;
-  cursor.text = text + 1;
-  return `n${text} === ${inTailMark} ? tail.text() : run.slice(${text === 0 ? 0 : `q${text - 1}`}, q${text})`;
+  const stringIndex = cursor.text ?? 0;
+  cursor.text = stringIndex + 1;
+  return `n${stringIndex} === ${inTailMark} ? tail.text() : run.slice(${stringIndex === 0 ? 0 : `q${stringIndex - 1}`}, q${stringIndex})`;
 }
 
 interface ReadInput {
@@ -243,7 +243,7 @@ function readByLoop(shape: ObjectShape, layout: ShapeLayout, input: ReadInput): 
   }
   if (runEnd > end) return undefined;
   tail.begin(bytes, runEnd, end);
-  let next = 0;
+  let leafIndex = 0;
   const readText = (offset: number): string => {
     const length = bytes[start + offset] ?? 0;
     if (length === inTailMark) return tail.text();
@@ -256,8 +256,8 @@ function readByLoop(shape: ObjectShape, layout: ShapeLayout, input: ReadInput): 
       for (const [index, key] of node.keys.entries()) object[key] = readNode(node.nodes[index] ?? 'any');
       return object;
     }
-    const offset = leaves[next]?.offset ?? 0;
-    next += 1;
+    const offset = leaves[leafIndex]?.offset ?? 0;
+    leafIndex += 1;
     if (node === 'int') return view.getInt32(start + offset);
     if (node === 'float') return view.getFloat64(start + offset);
     if (node === 'flag') return bytes[start + offset] === 1;

@@ -5,7 +5,7 @@
  */
 import { ByteWriter, emptyBytes, retainedBytesMax } from '../../base/bytes.js';
 import { isData } from '../../base/data.js';
-import { checkWidth } from './data-codec.js';
+import { checkFieldLimits } from './data-codec.js';
 import { generate } from './generate.js';
 import { layoutOf, type LeafKind, type ObjectShape, runStringMax, inTailMark } from './shape.js';
 
@@ -137,7 +137,7 @@ export class TailWriter {
   }
 
   #value(value: unknown, depth: number): boolean {
-    if (!isData(value, depth, checkWidth)) return false;
+    if (!isData(value, depth, checkFieldLimits)) return false;
     this.#bytes.u8(anyTag.value);
     this.#bytes.block(this.#pack(value));
     return true;

@@ -35,7 +35,7 @@ const { itemCost, textCost, fieldCost, objectCost, builtInCost } = heapCosts;
 const { utf8Slice } = Buffer.prototype;
 
 /** Sentinel that `#readLeaf` returns if the next value is a container or a long string. */
-const nested = Symbol('nested');
+const notALeaf = Symbol('nested');
 
 /** The extension types of a record definition and of a set. */
 const nestedTypes: ReadonlySet<number> = new Set([0x72, 0x73]);
@@ -100,10 +100,10 @@ export class SlicedReader {
     this.#at = start;
     this.#end = end;
     this.#inlineRecords.clear();
-    this.#form = this.#unsigned(1);
+    this.#form = this.#readUnsigned(1);
     if (![plainByte, inlineByte, sharedByte].includes(this.#form)) throw malformedError(`it begins with ${this.#form}`);
     const leaf = this.#readLeaf();
-    const value = leaf === nested ? yield* this.#readNested(0) : leaf;
+    const value = leaf === notALeaf ? yield* this.#readNested(0) : leaf;
     if (this.#at !== end) throw malformedError('there are bytes after the value');
     return value;
   }
@@ -121,7 +121,7 @@ export class SlicedReader {
    */
   #readLeaf(): unknown {
     const start = this.#at;
-    const token = this.#unsigned(1);
+    const token = this.#readUnsigned(1);
     this.#steps += 1;
     // The token is the MessagePack type byte: an integer (below 0x80, or from 0xe0), a map (0x80), an array (0x90) or a
     // short string (0xa0). With records, 0x40 to 0x7f are record ids instead of integers. The tokens from 0xdb begin
@@ -129,8 +129,8 @@ export class SlicedReader {
     if (token < 0x40 || (token < 0x80 && this.#form === plainByte)) return token;
     if (token >= 0xe0) return token - 0x100;
     if (token >= 0xa0 && token < 0xc0) return this.#shortString(token - 0xa0);
-    const value = token < 0xa0 || token >= 0xdb ? nested : this.#typedLeaf(token, start);
-    if (value === nested) this.#at = start;
+    const value = token < 0xa0 || token >= 0xdb ? notALeaf : this.#typedLeaf(token, start);
+    if (value === notALeaf) this.#at = start;
     return value;
   }
 
@@ -138,11 +138,11 @@ export class SlicedReader {
     if (token === 0xc0) return null;
     if (token === 0xc2 || token === 0xc3) return token === 0xc3;
     if (token === 0xcb) return this.#view.getFloat64(this.#skip(8));
-    if (token >= 0xcc && token <= 0xce) return this.#unsigned(1 << (token - 0xcc));
+    if (token >= 0xcc && token <= 0xce) return this.#readUnsigned(1 << (token - 0xcc));
     if (token === 0xd0) return this.#view.getInt8(this.#skip(1));
     if (token === 0xd1) return this.#view.getInt16(this.#skip(2));
     if (token === 0xd2) return this.#view.getInt32(this.#skip(4));
-    if (token >= 0xd9) return this.#shortString(this.#unsigned(token - 0xd8));
+    if (token >= 0xd9) return this.#shortString(this.#readUnsigned(token - 0xd8));
     return this.#uncommonLeaf(token, start);
   }
 
@@ -150,11 +150,11 @@ export class SlicedReader {
   #uncommonLeaf(token: number, start: number): unknown {
     if (token >= 0xc4 && token <= 0xc6) {
       this.#addHeapCost(builtInCost);
-      this.#skip(this.#unsigned(1 << (token - 0xc4)));
+      this.#skip(this.#readUnsigned(1 << (token - 0xc4)));
     } else if (token >= 0xd4 || (token >= 0xc7 && token <= 0xc9)) {
-      const length = token >= 0xd4 ? 1 << (token - 0xd4) : this.#unsigned(1 << (token - 0xc7));
-      const type = this.#unsigned(1);
-      if (token === 0xd4 && nestedTypes.has(type)) return nested;
+      const length = token >= 0xd4 ? 1 << (token - 0xd4) : this.#readUnsigned(1 << (token - 0xc7));
+      const type = this.#readUnsigned(1);
+      if (token === 0xd4 && nestedTypes.has(type)) return notALeaf;
       if (type !== 0) this.#addHeapCost(builtInCost);
       // A bigint takes longer to decode than a byte array of the same length.
       if (type === 0x42) this.#steps += length;
@@ -166,27 +166,27 @@ export class SlicedReader {
 
   /** Reads a record (below 0x80), a long string (0xdb), a record definition or set (0xd4), an array or a map. */
   #readNested(depth: number): Sliced<unknown> {
-    const token = this.#unsigned(1);
+    const token = this.#readUnsigned(1);
     this.#steps += nestedSteps;
     if (token < 0x80) return this.#record(this.#findKeys(token & 0x3f), depth);
     if (token === 0xdb) {
       this.#addHeapCost(textCost);
-      return this.#longString(this.#unsigned(4));
+      return this.#longString(this.#readUnsigned(4));
     }
     if (token === 0xd4) {
       this.#addHeapCost(builtInCost);
-      const [type, id] = [this.#unsigned(1), this.#unsigned(1) & 0x3f];
-      return type === 0x72 ? this.#define(id, depth) : this.#set(depth);
+      const [type, id] = [this.#readUnsigned(1), this.#readUnsigned(1) & 0x3f];
+      return type === 0x72 ? this.#readRecordDefinition(id, depth) : this.#set(depth);
     }
-    const count = token < 0xa0 ? token & 0x0f : this.#unsigned(token % 2 === 0 ? 2 : 4);
+    const count = token < 0xa0 ? token & 0x0f : this.#readUnsigned(token % 2 === 0 ? 2 : 4);
     if (token >= 0x90 && token < 0xde) return this.#list(count, depth);
     return this.#form === plainByte ? this.#object(count, depth) : this.#map(count, depth);
   }
 
   *#list(count: number, depth: number): Sliced<unknown[]> {
-    const from = this.#plainAt;
+    const from = this.#offsetWithoutRecords;
     this.#enter(count, depth);
-    if (count >= numberListMin && (yield* this.#hasFractions(count))) {
+    if (count >= numberListMin && (yield* this.#isFloatList(count))) {
       return this.#rememberSize(yield* this.#numbers(count), from);
     }
     // Preallocate: an array that grows reserves 17 slots, which is more than the heap estimate counts.
@@ -194,14 +194,14 @@ export class SlicedReader {
     const items = new Array<unknown>(count);
     for (let index = 0; index < count; index += 1) {
       const leaf = this.#readLeaf();
-      items[index] = leaf === nested ? yield* this.#readNested(depth + 1) : leaf;
+      items[index] = leaf === notALeaf ? yield* this.#readNested(depth + 1) : leaf;
       if (this.#isSliceFull()) yield;
     }
     return this.#rememberSize(items, from);
   }
 
   /** Whether the next `count` values are all numbers, with at least one float64. It does not move the cursor. */
-  *#hasFractions(count: number): Sliced<boolean> {
+  *#isFloatList(count: number): Sliced<boolean> {
     let [at, hasFraction] = [this.#at, false];
     for (let index = 0; index < count; index += 1) {
       const bytes = at < this.#end ? findNumberBytes(this.#view.getUint8(at), this.#form !== plainByte) : 0;
@@ -228,7 +228,7 @@ export class SlicedReader {
   }
 
   *#object(count: number, depth: number): Sliced<unknown> {
-    const from = this.#plainAt;
+    const from = this.#offsetWithoutRecords;
     // A reader with a heap limit also refuses an object with more fields than any node's encoder writes. Every later
     // traversal of such an object would block the event loop while it lists the keys.
     if (count > fieldsMax && this.#deps.heapBytesMax !== Infinity) {
@@ -240,7 +240,7 @@ export class SlicedReader {
     for (let index = 0; index < count; index += 1) {
       const key = this.#key();
       const leaf = this.#readLeaf();
-      object[key] = leaf === nested ? yield* this.#readNested(depth + 1) : leaf;
+      object[key] = leaf === notALeaf ? yield* this.#readNested(depth + 1) : leaf;
       if (this.#isSliceFull()) yield;
     }
     // Mark an object with thousands of fields, so that later code can avoid listing its keys.
@@ -249,7 +249,7 @@ export class SlicedReader {
   }
 
   *#record(keys: readonly string[], depth: number): Sliced<unknown> {
-    const from = this.#plainAt;
+    const from = this.#offsetWithoutRecords;
     // As a map, the object would have a header of three bytes instead of one, and each key would have a length byte.
     this.#savedBytes += 2;
     this.#enter(keys.length, depth);
@@ -257,7 +257,7 @@ export class SlicedReader {
     for (const key of keys) {
       this.#savedBytes += 1 + key.length;
       const leaf = this.#readLeaf();
-      object[key] = leaf === nested ? yield* this.#readNested(depth + 1) : leaf;
+      object[key] = leaf === notALeaf ? yield* this.#readNested(depth + 1) : leaf;
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
@@ -266,7 +266,7 @@ export class SlicedReader {
   }
 
   *#map(count: number, depth: number): Sliced<unknown> {
-    const from = this.#plainAt;
+    const from = this.#offsetWithoutRecords;
     this.#addHeapCost(builtInCost + count * fieldCost);
     const parts = yield* this.#list(count * 2, depth);
     const map = new Map<unknown, unknown>();
@@ -279,7 +279,7 @@ export class SlicedReader {
   }
 
   *#set(depth: number): Sliced<unknown> {
-    const from = this.#plainAt;
+    const from = this.#offsetWithoutRecords;
     const [items] = yield* this.#list(1, depth);
     if (!Array.isArray(items)) throw malformedError('a set has no list of items');
     const set = new Set<unknown>();
@@ -293,14 +293,14 @@ export class SlicedReader {
   }
 
   /** Reads an inline record definition: its keys, and the values of its first use. */
-  *#define(id: number, depth: number): Sliced<unknown> {
+  *#readRecordDefinition(id: number, depth: number): Sliced<unknown> {
     if (this.#form === plainByte) throw malformedError('records are not allowed here');
     if (this.#form === sharedByte && id < sharedRecordsMax) throw malformedError(`record ${id} belongs to the lane`);
     const start = this.#at;
-    const token = this.#unsigned(1);
+    const token = this.#readUnsigned(1);
     if (token !== 0xdc && (token < 0x90 || token >= 0xa0)) throw malformedError('a record without keys');
     const keys: string[] = [];
-    for (let left = token === 0xdc ? this.#unsigned(2) : token - 0x90; left > 0; left -= 1) {
+    for (let left = token === 0xdc ? this.#readUnsigned(2) : token - 0x90; left > 0; left -= 1) {
       this.#addHeapCost(builtInCost);
       keys.push(this.#key());
       if (this.#isSliceFull()) yield;
@@ -332,12 +332,14 @@ export class SlicedReader {
   }
 
   /** The cursor position as it would be without records. Differences of it give the sizes for `findDecodedSize`. */
-  get #plainAt(): number {
+  get #offsetWithoutRecords(): number {
     return this.#at + this.#savedBytes;
   }
 
   #rememberSize<Value extends object>(value: Value, from: number): Value {
-    if (this.#plainAt - from >= recordedBytesMin) decodedSizes.set(value, this.#plainAt - from);
+    if (this.#offsetWithoutRecords - from >= recordedBytesMin) {
+      decodedSizes.set(value, this.#offsetWithoutRecords - from);
+    }
     return value;
   }
 
@@ -348,10 +350,10 @@ export class SlicedReader {
   }
 
   #key(): string {
-    const token = this.#unsigned(1);
+    const token = this.#readUnsigned(1);
     const isShort = token >= 0xa0 && token < 0xc0;
     if (!isShort && token !== 0xd9 && token !== 0xda) throw malformedError('a map has a key that is not a string');
-    const key = this.#decodeUtf8(this.#skip(isShort ? token - 0xa0 : this.#unsigned(token - 0xd8)), this.#at);
+    const key = this.#decodeUtf8(this.#skip(isShort ? token - 0xa0 : this.#readUnsigned(token - 0xd8)), this.#at);
     if (key === '__proto__') throw malformedError('the key __proto__ is refused');
     this.#steps += fieldSteps;
     return key;
@@ -378,7 +380,7 @@ export class SlicedReader {
     if (this.#heapBytes > this.#deps.heapBytesMax) throw tooManyParts(this.#deps.heapBytesMax);
   }
 
-  #unsigned(length: number): number {
+  #readUnsigned(length: number): number {
     const start = this.#skip(length);
     if (length === 1) return this.#view.getUint8(start);
     return length === 2 ? this.#view.getUint16(start) : this.#view.getUint32(start);

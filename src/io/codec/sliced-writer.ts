@@ -13,7 +13,7 @@ import { textInto } from '../../base/text.js';
 import { countSteps, type Sliced } from '../../base/time/slices.js';
 import { wrapInstance } from './class-envelope.js';
 import { fieldsMax, isNameTooLong, toEncodable } from './data-codec.js';
-import { commonOptions, inlineByte, packBare, plainByte } from './msgpack-forms.js';
+import { commonOptions, inlineByte, packWithoutFormByte, plainByte } from './msgpack-forms.js';
 import { isWideCount, markWide } from './wide-objects.js';
 
 /** A value that was encoded ahead of sending. */
@@ -109,7 +109,7 @@ class SlicedWriter {
 
   constructor({ form, part, packLeaf }: SlicedWriterOptions) {
     const leafPackr = new Packr({ ...commonOptions, useRecords: true, mapsAsObjects: false });
-    this.#packLeaf = packLeaf ?? ((value, writer) => packBare(leafPackr, value, writer));
+    this.#packLeaf = packLeaf ?? ((value, writer) => packWithoutFormByte(leafPackr, value, writer));
     this.#form = form;
     this.#part = part;
   }
@@ -123,7 +123,7 @@ class SlicedWriter {
   }
 
   /** Writes a leaf value synchronously. For a container or a long string, returns the task that writes it. */
-  #begin(value: unknown): Sliced<void> | undefined {
+  #writeOrDefer(value: unknown): Sliced<void> | undefined {
     if (this.#part !== undefined && value === this.#part.value) {
       // Reserve space for the rest of the message, so that the writer does not have to grow and copy the part again.
       this.#writer.open(this.#part.bytes.length + 65_536);
@@ -138,25 +138,25 @@ class SlicedWriter {
       this.#writeFloat(value);
       return undefined;
     }
-    if (typeof value === 'object' && value !== null) return this.#beginObject(value);
+    if (typeof value === 'object' && value !== null) return this.#writeOrDeferObject(value);
     this.#packLeaf(value, this.#writer);
     return undefined;
   }
 
-  #beginObject(value: object): Sliced<void> | undefined {
+  #writeOrDeferObject(value: object): Sliced<void> | undefined {
     if (Array.isArray(value)) return this.#list(value, value.length);
     if (value instanceof Map) return this.#map(value);
     if (value instanceof Set) return this.#set(value);
     if (isPlainObject(value)) return this.#form === inlineByte ? this.#record(value) : this.#object(value);
-    if (!isData(value, 0)) return this.#beginInstance(value);
+    if (!isData(value, 0)) return this.#writeOrDeferInstance(value);
     this.#packLeaf(value, this.#writer);
     return undefined;
   }
 
   /** Writes an instance of a registered class, which a decoder can also return. */
-  #beginInstance(value: object): Sliced<void> | undefined {
+  #writeOrDeferInstance(value: object): Sliced<void> | undefined {
     try {
-      return this.#begin(toEncodable(value, wrapInstance));
+      return this.#writeOrDefer(toEncodable(value, wrapInstance));
     } catch {
       // The caller falls back to the regular encoder, which reports the error to the sender.
       this.#isEncodable = false;
@@ -182,7 +182,7 @@ class SlicedWriter {
       left -= 1;
       if (!this.#isEncodable || left < 0) break;
       const start = this.#writer.length;
-      const work = this.#begin(item);
+      const work = this.#writeOrDefer(item);
       if (work !== undefined) yield* work;
       const steps = work === undefined ? 1 + (this.#writer.length - start) / charactersPerStep : nestedSteps;
       if (this.#isSliceFull(steps)) yield;

@@ -31,7 +31,7 @@ export class ValueSnapshot {
   /** Position of `matches` in `#numbers`. */
   #numberAt = 0;
   /** Position of `matches` in `#nonNumbers`. */
-  #otherAt = 0;
+  #nonNumberAt = 0;
 
   /**
    * Takes a snapshot, and yields after every few milliseconds of work (a slice). The snapshot never matches if the
@@ -59,7 +59,7 @@ export class ValueSnapshot {
    */
   matches(value: unknown): boolean {
     // Start at 1, because entry 0 is the size of the one-item list in which `take` wraps the value.
-    [this.#numberAt, this.#otherAt] = [1, 0];
+    [this.#numberAt, this.#nonNumberAt] = [1, 0];
     return this.#matches(value);
   }
 
@@ -115,8 +115,8 @@ export class ValueSnapshot {
   #matches(part: unknown): boolean {
     const number = this.#numbers[this.#numberAt++];
     if (typeof part === 'number' && !Number.isNaN(part)) return Object.is(part, number);
-    const other = this.#nonNumbers[this.#otherAt++];
-    if (!Number.isNaN(number) || (part !== other && !Object.is(part, other))) return false;
+    const nonNumber = this.#nonNumbers[this.#nonNumberAt++];
+    if (!Number.isNaN(number) || (part !== nonNumber && !Object.is(part, nonNumber))) return false;
     return typeof part !== 'object' || part === null || this.#matchesInside(part);
   }
 
@@ -142,29 +142,29 @@ export class ValueSnapshot {
    */
   #matchesFields(fields: Fields, partCount: number | undefined): boolean {
     const numbers = this.#numbers;
-    const others = this.#nonNumbers;
+    const nonNumbers = this.#nonNumbers;
     let numberAt = this.#numberAt;
-    let otherAt = this.#otherAt;
+    let nonNumberAt = this.#nonNumberAt;
     let count = 0;
     for (const key in fields) {
-      if (key !== others[otherAt++]) return false;
+      if (key !== nonNumbers[nonNumberAt++]) return false;
       count += 2;
       const item = fields[key];
       // Each field has two entries in `numbers`: NaN for its key, and then its value.
       const number = numbers[numberAt + 1];
       numberAt += 2;
       if (typeof item === 'number' && item !== 0 && item === number) continue;
-      if (typeof item === 'string' && Number.isNaN(number) && item === others[otherAt]) otherAt += 1;
+      if (typeof item === 'string' && Number.isNaN(number) && item === nonNumbers[nonNumberAt]) nonNumberAt += 1;
       else {
         this.#numberAt = numberAt - 1;
-        this.#otherAt = otherAt;
+        this.#nonNumberAt = nonNumberAt;
         if (!this.#matches(item)) return false;
         numberAt = this.#numberAt;
-        otherAt = this.#otherAt;
+        nonNumberAt = this.#nonNumberAt;
       }
     }
     this.#numberAt = numberAt;
-    this.#otherAt = otherAt;
+    this.#nonNumberAt = nonNumberAt;
     return count === partCount;
   }
 
@@ -208,7 +208,7 @@ export class ValueSnapshot {
   #matchesContent(part: object, sizeOrTime: number | undefined): boolean {
     const bytes = findBytes(part);
     if (bytes === undefined) return isDate(part) && Object.is(Number(part), sizeOrTime);
-    const copy = this.#nonNumbers[this.#otherAt++];
+    const copy = this.#nonNumbers[this.#nonNumberAt++];
     return copy instanceof Uint8Array && Buffer.compare(bytes, copy) === 0;
   }
 }

@@ -43,7 +43,7 @@ export interface HttpResponse {
 
 export interface HttpClientOptions {
   /** Maximum size of a response body, both before and after decompression. A larger one fails with `too-large`. */
-  readonly answerBytesMax: number;
+  readonly responseBytesMax: number;
   /**
    * Maximum number of connections to one server, which then stay open until `close`. Proxy tunnels do not count.
    * @defaultValue no limit, and idle connections close after 5 s
@@ -84,7 +84,7 @@ export class HttpClient {
    * the socket.
    */
   async request(request: HttpRequest): Promise<HttpResponse & { readonly bytes: Uint8Array }> {
-    const { answerBytesMax } = this.#options;
+    const { responseBytesMax: answerBytesMax } = this.#options;
     try {
       const response = await this.#send(request, request.tls === undefined ? this.#agents.plain : this.#agents.secure);
       const { 'content-type': contentType = '', 'content-encoding': encoding = '' } = response.headers;
@@ -130,16 +130,16 @@ export class HttpClient {
       ...head
     } = request;
     // Node.js sets no `content-length` for the body of a DELETE.
-    const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
+    const contentLengthHeader = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw new ClusterError('cancelled', 'the connection was closed');
       signal?.throwIfAborted();
       let hasResponse = false;
-      const options = { ...head, ...tls, headers: { ...head.headers, ...length }, agent };
+      const options = { ...head, ...tls, headers: { ...head.headers, ...contentLengthHeader }, agent };
       const clientRequest =
         proxy === false
           ? (tls === undefined ? http : https).request(options)
-          : this.#routeOf(proxy).request({ ...head, ...tls, signal }, tls !== undefined, length);
+          : this.#routeOf(proxy).request({ ...head, ...tls, signal }, tls !== undefined, contentLengthHeader);
       if (signal !== undefined && proxy === false) destroyOnAbort(clientRequest, signal);
       if (answers !== undefined) clientRequest.once('socket', (socket) => throttleResponse(socket, answers));
       clientRequest.on('response', (response) => {
@@ -147,8 +147,9 @@ export class HttpClient {
         resolve(response);
       });
       clientRequest.on('error', (error) => {
-        const wasIdle = !hasResponse && clientRequest.reusedSocket && readField(error, 'code') === 'ECONNRESET';
-        if (wasIdle && this.#options.resends === true) resolve(this.#send(request, agent));
+        const wasClosedWhileIdle =
+          !hasResponse && clientRequest.reusedSocket && readField(error, 'code') === 'ECONNRESET';
+        if (wasClosedWhileIdle && this.#options.resends === true) resolve(this.#send(request, agent));
         else reject(error);
       });
       clientRequest.end(body);

@@ -43,27 +43,29 @@ export async function readMetricLines(
 ): Promise<readonly FamilyLines[]> {
   if (!(metrics instanceof ProcessMetrics)) return [];
   const label = process === undefined ? '' : `process="${process}"`;
-  const visit = shareTurns(clock);
+  const visitAndYield = shareTurns(clock);
   // Run the functions that copy the counters of modules to the metrics. There can be too many for one turn.
-  await visit(updatesOf(metrics), (update) => update());
+  await visitAndYield(updatesOf(metrics), (update) => update());
   // Smallest first, so that the space that a family does not use is divided among the larger ones.
   const families = metrics.readers().toSorted((left, right) => left.bytes - right.bytes);
   const written: FamilyLines[] = [];
   let capacity = seriesBytesMax / processes;
-  let missing = 0;
+  let omittedSeriesCount = 0;
   for (const [index, family] of families.entries()) {
     const bytesMax = isUnlimited(family.name) ? Infinity : capacity / (families.length - index);
-    const { lines, skipped } = await writeFamily(visit, family, label, bytesMax);
-    missing += skipped;
+    const { lines, skipped } = await writeFamily(visitAndYield, family, label, bytesMax);
+    omittedSeriesCount += skipped;
     capacity -= lines.length;
     written.push({ name: family.name, head: headToText(family), lines });
   }
   const build = { ...usageMetrics.build, labels: { version: packageVersion, commit: buildCommit ?? '' }, value: 1 };
-  const processFamilies = [build, { ...usageMetrics.leftOut, value: missing }, ...readProcessUsage()].map((metric) => ({
-    name: metric.name,
-    head: headToText(metric),
-    lines: textToBytes(seriesToText(metric.name, { labels: {}, ...metric }, label)),
-  }));
+  const processFamilies = [build, { ...usageMetrics.leftOut, value: omittedSeriesCount }, ...readProcessUsage()].map(
+    (metric) => ({
+      name: metric.name,
+      head: headToText(metric),
+      lines: textToBytes(seriesToText(metric.name, { labels: {}, ...metric }, label)),
+    }),
+  );
   return [...processFamilies, ...written];
 }
 

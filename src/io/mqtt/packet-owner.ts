@@ -61,12 +61,12 @@ export interface PacketConnection {
 /** Limits of an admitted client. */
 export interface PacketLimits {
   /** Idle timeout: the longest time without a packet, in milliseconds. */
-  readonly silenceMs: number;
+  readonly idleTimeoutMs: number;
   /**
    * If true, oversized packets go to `onLarge` and the connection stays open. For clients that cannot know the size
    * limit.
    */
-  readonly keepsLarge: boolean;
+  readonly skipsOversized: boolean;
 }
 
 /** Handlers for the events of a connection. None of them may throw. */
@@ -79,9 +79,9 @@ export interface PacketHandlers {
   /** Receives the first bytes of an oversized packet, after the rest has been read and discarded. */
   onLarge(start: Uint8Array): 'more' | 'stop';
   /** Called when the framing is malformed or a packet is too large. The owner MUST close the connection. */
-  onFault(fault: 'malformed' | 'too-large'): void;
-  /** Called when nothing was received for `silenceMs`. The owner MUST close the connection. */
-  onSilence(): void;
+  onFramingError(fault: 'malformed' | 'too-large'): void;
+  /** Called when nothing was received for `idleTimeoutMs`. The owner MUST close the connection. */
+  onIdleTimeout(): void;
   onDrain(): void;
   /**
    * Called when the connection ends while there is a backlog. The backlog is still delivered, followed by `onClosed`.

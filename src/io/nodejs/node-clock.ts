@@ -29,8 +29,8 @@ const realPerformanceNow: unknown = Reflect.get(ownPerformance, 'now');
 const readRealNow = ownPerformance.now.bind(ownPerformance);
 
 /** Whether a timer function is Node's own. Only those have a getter for `promisify.custom`. */
-function isReal(set: object): boolean {
-  return Object.getOwnPropertyDescriptor(set, promisify.custom)?.get !== undefined;
+function isReal(timerFunction: object): boolean {
+  return Object.getOwnPropertyDescriptor(timerFunction, promisify.custom)?.get !== undefined;
 }
 
 /**
@@ -44,15 +44,15 @@ function findRealTimers(): typeof realTimers {
 
 /**
  * A test's fake `performance.now` starts at 0 and does not advance by itself, but the clock must never go back.
- * `aheadMs` is therefore added to it. It starts as the difference to the real time, and grows when a real timer fires
+ * `offsetMs` is therefore added to it. It starts as the difference to the real time, and grows when a real timer fires
  * before its fake one. It is in whole milliseconds, so that delays stay exact. The offset is computed again when
  * another fake `setTimeout` is installed.
  */
-let fakeOffset: { readonly setTimeout: unknown; aheadMs: number } | undefined;
+let fakeOffset: { readonly setTimeout: unknown; offsetMs: number } | undefined;
 
-function getFakeOffset(): { aheadMs: number } {
+function getFakeOffset(): { offsetMs: number } {
   if (fakeOffset?.setTimeout !== setTimeout) {
-    fakeOffset = { setTimeout, aheadMs: isTimeFake() ? Math.ceil(readRealNow() - performance.now()) : 0 };
+    fakeOffset = { setTimeout, offsetMs: isTimeFake() ? Math.ceil(readRealNow() - performance.now()) : 0 };
   }
   return fakeOffset;
 }
@@ -76,7 +76,7 @@ export function wasDateFake(): boolean {
 }
 
 function readNow(): number {
-  return setTimeout === realTimers.setTimeout ? performance.now() : getFakeOffset().aheadMs + performance.now();
+  return setTimeout === realTimers.setTimeout ? performance.now() : getFakeOffset().offsetMs + performance.now();
 }
 
 /** Used to schedule microtasks. A test runner may replace `queueMicrotask`, but not promise callbacks. */
@@ -239,11 +239,11 @@ class Timer {
    * wins, the clock's offset is advanced to the deadline.
    */
   #startBoth(delayMs: number): NodeJS.Timeout {
-    const setFake = setTimeout;
+    const installedSetTimeout = setTimeout;
     // The global function may turn out to be real, if it was the captured one that was fake.
-    if (setFake === findRealTimers().setTimeout) return setFake(this.#expire, delayMs);
+    if (installedSetTimeout === findRealTimers().setTimeout) return installedSetTimeout(this.#expire, delayMs);
     let isWaiting = true;
-    const fake = setFake(() => {
+    const fake = installedSetTimeout(() => {
       if (!isWaiting) return;
       isWaiting = false;
       realTimers.clearTimeout(timeout);
@@ -252,13 +252,13 @@ class Timer {
     if (!this.#holdsProcess) fake.unref();
     this.#cancelFake = () => {
       // A fake timer can be cleared only while the fake implementation that created it is installed.
-      if (isWaiting && setTimeout === setFake) clearTimeout(fake);
+      if (isWaiting && setTimeout === installedSetTimeout) clearTimeout(fake);
       isWaiting = false;
     };
     const timeout = realTimers.setTimeout(() => {
       this.cancel();
       const behindMs = Math.ceil(this.#at - readNow());
-      if (behindMs > 0 && isTimeFake()) getFakeOffset().aheadMs += behindMs;
+      if (behindMs > 0 && isTimeFake()) getFakeOffset().offsetMs += behindMs;
       this.#expire();
     }, delayMs);
     return timeout;

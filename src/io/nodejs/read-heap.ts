@@ -36,13 +36,13 @@ export function readHeap(): HeapReading {
     new PerformanceObserver((list) => {
       const kinds = list.getEntries().map((entry) => readField(readField(entry, 'detail'), 'kind'));
       if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return;
-      survivedBytes = readOldBytes();
+      survivedBytes = readOldGenerationBytes();
       collectedAtMs = performance.now();
       for (const listener of listeners) listener(readHeap());
     }).observe({ entryTypes: ['gc'] });
   }
   return {
-    liveBytes: Math.min(survivedBytes, readOldBytes()),
+    liveBytes: Math.min(survivedBytes, readOldGenerationBytes()),
     limitBytes: readHeapLimit(),
     isOld: performance.now() - collectedAtMs > staleAfterMs,
   };
@@ -92,7 +92,7 @@ function readResidentBytes(): number {
   }
 }
 
-function readOldBytes(): number {
+function readOldGenerationBytes(): number {
   const spaces = getHeapSpaceStatistics().filter((space) => !space.space_name.startsWith('new_'));
   return spaces.reduce((sum, space) => sum + space.space_used_size, 0);
 }

@@ -32,11 +32,11 @@ const semiSpaceBytes = 12 * 2 ** 20;
 const shrinkableHeapBytesMax = 320 * 2 ** 20;
 /**
  * Event loop utilization, over a sample of at least `sampleMs`, above which the process is busy. It stays busy until
- * `calmMs` after the last such sample.
+ * `calmAfterMs` after the last such sample.
  */
 const busyUtilization = 0.8;
 const sampleMs = 1000;
-const calmMs = 10_000;
+const calmAfterMs = 10_000;
 
 /**
  * Makes V8 reserve less unused memory while the process is not busy. A busy process gets V8's defaults, which use less
@@ -47,15 +47,15 @@ export function sizeHeap(): void {
   if (Number.parseInt(process.versions.node, 10) > nodeVersionMax || userFlags.test(readNodeFlags())) return;
   let current = chooseFlags(false);
   let sampled = performance.eventLoopUtilization();
-  let quietMs = calmMs;
+  let calmForMs = calmAfterMs;
   // V8 resizes the heap only during a GC, so no timer is needed.
   new PerformanceObserver(() => {
     const { idle, active, utilization } = performance.eventLoopUtilization(sampled);
     if (idle + active >= sampleMs) {
-      quietMs = utilization > busyUtilization ? 0 : quietMs + idle + active;
+      calmForMs = utilization > busyUtilization ? 0 : calmForMs + idle + active;
       sampled = performance.eventLoopUtilization();
     }
-    const next = chooseFlags(quietMs >= calmMs);
+    const next = chooseFlags(calmForMs >= calmAfterMs);
     for (const flag of next) if (!current.includes(flag)) setFlagsFromString(flag);
     current = next;
   }).observe({ entryTypes: ['gc'] });

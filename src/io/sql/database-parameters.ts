@@ -16,18 +16,18 @@ export interface DatabaseParameters {
   /** Set if TLS is neither required nor disabled. `prefer` tries TLS first, and `allow` tries it last. */
   readonly optionalTls: 'prefer' | 'allow' | undefined;
   /** Whether the client may request, without TLS, the public key with which MySQL passwords are encrypted. */
-  readonly mayAskForKey: boolean;
+  readonly mayRequestPublicKey: boolean;
   /** Whether the host name is verified. If false, any certificate that `tls.ca` has signed is accepted. */
-  readonly checksName: boolean;
+  readonly verifiesHostName: boolean;
   /** Names of security-related parameters that are ignored. */
   readonly unused: readonly string[];
 }
 
 /**
- * Parses the query of a database URL. `option` has the TLS settings that the user has configured beside the URL. They
+ * Parses the query of a database URL. `tlsOption` has the TLS settings that the user has configured beside the URL. They
  * override those of the query. If it is given at all, TLS is required, and the certificate is verified by default.
  */
-export function readDatabaseParameters(query: URLSearchParams, option?: ClientTls): DatabaseParameters {
+export function readDatabaseParameters(query: URLSearchParams, tlsOption?: ClientTls): DatabaseParameters {
   const values = new Map([...query].map(([name, value]) => [normalizeName(name), value]));
   const find = (names: readonly string[]): string | undefined => names.map((name) => values.get(name)).find(Boolean);
   const ca = find(tlsNames.ca);
@@ -39,7 +39,7 @@ export function readDatabaseParameters(query: URLSearchParams, option?: ClientTl
     passphrase: find(tlsNames.passphrase),
     crl: find(tlsNames.crl),
   });
-  const mode = option === undefined ? readMode(values, ca, Object.keys(files).length > 0) : 'full';
+  const mode = tlsOption === undefined ? readMode(values, ca, Object.keys(files).length > 0) : 'full';
   const optionalTls = mode === 'prefer' || mode === 'allow' ? mode : undefined;
   const isUnused = (name: string): boolean => {
     // A parameter is reported as ignored if it names a certificate file although TLS is optional, or if it looks like
@@ -57,10 +57,10 @@ export function readDatabaseParameters(query: URLSearchParams, option?: ClientTl
     tls:
       optionalTls !== undefined
         ? undefined
-        : mode !== 'off' && { ...files, ...(mode === 'encrypt' && { verify: false }), ...option },
+        : mode !== 'off' && { ...files, ...(mode === 'encrypt' && { verify: false }), ...tlsOption },
     optionalTls,
-    mayAskForKey: /^(?:true|1|yes|on)$/i.test(values.get('allowpublickeyretrieval') ?? ''),
-    checksName: mode !== 'authority',
+    mayRequestPublicKey: /^(?:true|1|yes|on)$/i.test(values.get('allowpublickeyretrieval') ?? ''),
+    verifiesHostName: mode !== 'authority',
     unused: [...query.keys()].filter(isUnused),
   };
 }

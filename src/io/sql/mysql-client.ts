@@ -117,7 +117,17 @@ function offersTls(greeting: Buffer): boolean {
 }
 
 function toOptions(login: DatabaseLogin): ConnectionOptions {
-  const { host, port, database, user, password, tls, checksName, driverUrl, mayAskForKey } = login;
+  const {
+    host,
+    port,
+    database,
+    user,
+    password,
+    tls,
+    verifiesHostName: checksName,
+    driverUrl,
+    mayRequestPublicKey: mayAskForKey,
+  } = login;
   const optionalOptions = withoutUndefined({
     port,
     uri: driverUrl,

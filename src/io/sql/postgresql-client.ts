@@ -44,7 +44,7 @@ export async function connectPostgresql(
   // A query with several statements returns a list of results, of which the last is the caller's.
   const send = async <Row extends QueryResultRow>(statement: PostgresqlStatement): Promise<QueryResult<Row>> =>
     must([await sockets.run(() => client.query<Row>(statement))].flat().at(-1), 'a result');
-  const inOrder = createSerializer();
+  const serialize = createSerializer();
   const query = async <Row extends QueryResultRow>(statement: PostgresqlStatement, preamble: string) => {
     // A multi-statement query runs as one transaction. A parameterized query can hold only one statement, so it needs
     // an explicit BEGIN.
@@ -62,7 +62,7 @@ export async function connectPostgresql(
   };
   return {
     query: (statement, settings = '') =>
-      inOrder(() => query(typeof statement === 'string' ? { text: statement } : statement, settings + setSchema)),
+      serialize(() => query(typeof statement === 'string' ? { text: statement } : statement, settings + setSchema)),
     escapeLiteral: (text) => client.escapeLiteral(text),
     end: () => client.end(),
   };
@@ -102,9 +102,13 @@ async function logIn(
   return attempt(isTlsFirst && uncheckedTls).catch((firstError: unknown) => {
     if (!hasConnected || noFallbackStates.test(String(readField(firstError, 'code')))) throw firstError;
     return attempt(!isTlsFirst && uncheckedTls).catch((secondError: unknown) => {
-      const [secure, plain] = isTlsFirst ? [firstError, secondError] : [secondError, firstError];
-      if (/does not support SSL/.test(errorText(secure)) || errorText(secure) === errorText(plain)) throw plain;
-      throw new Error(`with TLS: ${errorText(secure)}; without TLS: ${errorText(plain)}`, { cause: secure });
+      const [tlsError, plaintextError] = isTlsFirst ? [firstError, secondError] : [secondError, firstError];
+      if (/does not support SSL/.test(errorText(tlsError)) || errorText(tlsError) === errorText(plaintextError)) {
+        throw plaintextError;
+      }
+      throw new Error(`with TLS: ${errorText(tlsError)}; without TLS: ${errorText(plaintextError)}`, {
+        cause: tlsError,
+      });
     });
   });
 }
@@ -124,7 +128,16 @@ async function requestCancel(client: Client, socket: Socket): Promise<void> {
   await once(socket, 'close');
 }
 
-function toOptions({ host, port, database, user, password, tls, checksName, driverUrl }: DatabaseLogin): ClientConfig {
+function toOptions({
+  host,
+  port,
+  database,
+  user,
+  password,
+  tls,
+  verifiesHostName: checksName,
+  driverUrl,
+}: DatabaseLogin): ClientConfig {
   const driverOptions = driverUrl === undefined ? {} : parseIntoClientConfig(driverUrl);
   const baseOptions = { ...driverOptions, host, database, user, password, ...withoutUndefined({ port }) };
   if (tls === undefined || tls === false) return { ...baseOptions, ...withoutUndefined({ ssl: tls }) };

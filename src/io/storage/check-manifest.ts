@@ -27,8 +27,8 @@ interface Opener {
 
 /** The result of reading one of the manifest files: its content, both parsed and as text, or the error. */
 type ManifestFile =
-  | { readonly sign: DirectoryManifest; readonly text: string }
-  | { readonly sign?: undefined; readonly text?: undefined; readonly cause: unknown };
+  | { readonly manifest: DirectoryManifest; readonly text: string }
+  | { readonly manifest?: undefined; readonly text?: undefined; readonly cause: unknown };
 
 const [mainFile] = manifestFileNames;
 
@@ -39,11 +39,11 @@ const [mainFile] = manifestFileNames;
 export async function checkManifest(files: Files, opener: Opener): Promise<boolean> {
   const manifestFiles = await readAll(files);
   const newManifest = { format: directoryFormat, writtenBy: packageVersion, node: opener.nodeName };
-  const storedManifest = [...manifestFiles.values()].find(({ sign }) => sign !== undefined)?.sign;
+  const storedManifest = [...manifestFiles.values()].find(({ manifest }) => manifest !== undefined)?.manifest;
   const isNew = storedManifest === undefined && !manifestFiles.has(mainFile);
   if (isNew) {
     await write(files, mainFile, encodeManifest(newManifest));
-    manifestFiles.set(mainFile, { sign: newManifest, text: encodeManifest(newManifest) });
+    manifestFiles.set(mainFile, { manifest: newManifest, text: encodeManifest(newManifest) });
   }
   // Create the subdirectory `logs` on every start: a power failure during the first start can preserve the manifest but
   // lose the subdirectory.
@@ -53,7 +53,7 @@ export async function checkManifest(files: Files, opener: Opener): Promise<boole
   await files.syncFolder('');
   if (storedManifest !== undefined) checkFormat(storedManifest);
   const main = manifestFiles.get(mainFile);
-  if (main !== undefined && main.sign === undefined) {
+  if (main !== undefined && main.manifest === undefined) {
     await reportCorruption(files, main.cause, storedManifest, opener.logger);
   }
   await updateManifest(files, manifestFiles, storedManifest ?? newManifest, opener);
@@ -126,7 +126,7 @@ async function read(files: Files, name: string): Promise<ManifestFile> {
   const file = await files.open(name, 'read');
   try {
     const text = bytesToText(await readWindow(file, 0, 4096));
-    return { sign: parseManifest(text), text };
+    return { manifest: parseManifest(text), text };
   } catch (cause) {
     return { cause };
   } finally {

@@ -63,25 +63,25 @@ export interface DataDirectory {
  * Locks and opens a data directory, creating it if needed. Rejects with `in-use`, `incompatible`, `disk-full` or
  * `disk-failed`.
  */
-export async function openDataDirectory(parts: DataDirectoryDeps): Promise<DataDirectory> {
-  const files = new SnapshotFiles(parts.files);
-  const { unlock, renewFolder: restoreDirectory } = await lockDirectory(files, parts);
+export async function openDataDirectory(deps: DataDirectoryDeps): Promise<DataDirectory> {
+  const files = new SnapshotFiles(deps.files);
+  const { unlock, renewFolder: restoreDirectory } = await lockDirectory(files, deps);
   try {
-    const isNew = await checkManifest(files, parts);
-    const metrics = new StorageMetrics(parts.metrics);
-    const disk = new DiskWatch(files, parts.logger, metrics, parts.nodeName);
+    const isNew = await checkManifest(files, deps);
+    const metrics = new StorageMetrics(deps.metrics);
+    const disk = new DiskWatch(files, deps.logger, metrics, deps.nodeName);
     await disk.poll();
     const logs = new LogStore({
-      ...parts,
+      ...deps,
       files,
       metrics,
       disk,
       // All logs share the `pool` of write buffers, and the `gate` that limits concurrent syncs.
       pool: new TargetPool(),
       gate: new SyncGate(),
-      newId: () => bytesToHex(parts.secrets.randomBytes(16), 0, 16),
+      newId: () => bytesToHex(deps.secrets.randomBytes(16), 0, 16),
     });
-    const { state, mark: lengthMark, check: scrubber } = await openState(logs, { ...parts, files }, restoreDirectory);
+    const { state, lengthMark, scrubber } = await openState(logs, { ...deps, files }, restoreDirectory);
     const close = (): Promise<void> => {
       scrubber.stop();
       return lengthMark.stop().then(() => closeDirectory(logs, state, unlock));
@@ -115,7 +115,7 @@ async function lockDirectory(
   const serialize = createSerializer();
   let release: (() => Promise<void>) | undefined = await files.lock();
   let isUnlocked = false;
-  const renew = async (): Promise<void> => {
+  const restore = async (): Promise<void> => {
     if (isUnlocked || (await files.list('')).some(({ name }) => name === manifestFileNames[0])) return;
     await release?.();
     release = undefined;
@@ -126,7 +126,7 @@ async function lockDirectory(
     isUnlocked = true;
     await release?.();
   };
-  return { unlock: () => serialize(unlock), renewFolder: () => serialize(renew) };
+  return { unlock: () => serialize(unlock), renewFolder: () => serialize(restore) };
 }
 
 /**
@@ -138,7 +138,7 @@ async function openState(
   logs: LogStore,
   { files, clock, logger }: DataDirectoryDeps,
   restoreDirectory: () => Promise<void>,
-): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark; readonly check: LogScrubber }> {
+): Promise<{ readonly state: LogStateStore; readonly lengthMark: LengthMark; readonly scrubber: LogScrubber }> {
   try {
     // A change must not survive without the changes before it. With `damage: 'cut'`, a corrupt record in the unsynced
     // tail of the log therefore discards all later records too.
@@ -159,7 +159,7 @@ async function openState(
       isKnown: (gap) => state.hasLost(gap),
       restoreDirectory,
     });
-    return { state, mark: lengthMark, check: scrubber };
+    return { state, lengthMark: lengthMark, scrubber: scrubber };
   } catch (error) {
     await logs.close();
     throw error;

@@ -9,7 +9,7 @@ import type { LogContext } from './storage-context.js';
 /** Bytes that are read and filtered in one step: a few milliseconds of work. */
 const stepBytes = 0x4_0000;
 /** Maximum number of segments that are merged into one. */
-const filesMax = 64;
+const mergedSegmentsMax = 64;
 
 /** The operations of the log that its cleaner needs. */
 export interface CleanerHost {
@@ -22,8 +22,8 @@ export interface CleanerHost {
 interface Replacement {
   readonly file: OpenFile;
   readonly rewriter: SegmentRewriter;
-  readonly old: Segment[];
-  at: number;
+  readonly replacedSegments: Segment[];
+  writeOffset: number;
 }
 
 /**
@@ -48,14 +48,19 @@ export class LogCleaner {
    */
   async clean(from: number, limit: number, isNeeded: RecordFilter): Promise<CleanedRecords | undefined> {
     const { segments } = this.#log;
-    const first = segments.all.find((segment) => segments.limitOf(segment) > from);
+    const first = segments.all.find((segment) => segments.endOf(segment) > from);
     if (first === undefined || !this.#isComplete(first, limit)) return undefined;
-    const next = segments.limitOf(first);
-    const head = await segments.head(first);
+    const next = segments.endOf(first);
+    const head = await segments.readHeader(first);
     // A segment without a valid header is unreadable, so skip it.
     if (head.kind !== 'good') return { next, kept: 0, removed: 0 };
     const rewriter = new SegmentRewriter(head.header, isNeeded, this.#log.shared.checksum);
-    const replacement = { file: await segments.createReplacement(rewriter.name), rewriter, old: [first], at: 0 };
+    const replacement = {
+      file: await segments.createReplacement(rewriter.name),
+      rewriter,
+      replacedSegments: [first],
+      writeOffset: 0,
+    };
     let isReplaced = false;
     try {
       await this.#write(replacement, [rewriter.begin()]);
@@ -63,13 +68,13 @@ export class LogCleaner {
       if (end === undefined) return undefined;
       await this.#write(replacement, rewriter.finish());
       const { kept, removed } = rewriter;
-      if (removed > 0 || replacement.old.length > 1) {
+      if (removed > 0 || replacement.replacedSegments.length > 1) {
         // Sync the log first. A record may have been removed because a newer one supersedes it, and if that one is not
         // durable yet, a power failure would lose both.
         await this.#host.syncAll();
         // The gate limits how many syncs the logs of a node run concurrently.
         await this.#log.shared.gate.run('normal', () => replacement.file.sync());
-        isReplaced = await segments.replace(replacement.old, replacement.at);
+        isReplaced = await segments.replace(replacement.replacedSegments, replacement.writeOffset);
       }
       return { next: end, kept, removed };
     } finally {
@@ -81,7 +86,7 @@ export class LogCleaner {
   /** True if all records of the segment are before `limit`, and it is no longer being written. */
   #isComplete(segment: Segment | undefined, limit: number): segment is Segment {
     const { segments } = this.#log;
-    return segment !== undefined && segments.limitOf(segment) <= limit && !segments.isOpen(segment.name);
+    return segment !== undefined && segments.endOf(segment) <= limit && !segments.isOpen(segment.name);
   }
 
   /**
@@ -91,9 +96,9 @@ export class LogCleaner {
    */
   async #copy(replacement: Replacement, limit: number): Promise<number | undefined> {
     const { segments, shared } = this.#log;
-    const { old, rewriter } = replacement;
-    const [first] = old;
-    let end = first === undefined ? 0 : segments.limitOf(first);
+    const { replacedSegments, rewriter } = replacement;
+    const [first] = replacedSegments;
+    let end = first === undefined ? 0 : segments.endOf(first);
     // A view of the log that ends at `end`. The reader never waits for new records and is not registered with the log,
     // so the two callbacks do nothing.
     const source = {
@@ -106,7 +111,7 @@ export class LogCleaner {
       files: segments,
       checksum: shared.checksum,
       more: () => Promise.resolve(),
-      forget: () => undefined,
+      removeReader: () => undefined,
     };
     const reader = new SegmentLogReader(source, first?.first ?? 0);
     try {
@@ -117,10 +122,11 @@ export class LogCleaner {
         }
         if (this.#host.isClosing()) return undefined;
         const next = segments.find(end);
-        const hasRoom = replacement.at < this.#log.options.segmentBytes / 2 && old.length < filesMax;
+        const hasRoom =
+          replacement.writeOffset < this.#log.options.segmentBytes / 2 && replacedSegments.length < mergedSegmentsMax;
         if (reader.position < end || !hasRoom || !this.#isComplete(next, limit)) continue;
-        old.push(next);
-        end = segments.limitOf(next);
+        replacedSegments.push(next);
+        end = segments.endOf(next);
       }
       return end;
     } finally {
@@ -130,7 +136,7 @@ export class LogCleaner {
 
   async #write(replacement: Replacement, parts: readonly Uint8Array[]): Promise<void> {
     if (parts.length === 0) return;
-    await replacement.file.write(parts, replacement.at);
-    for (const { length } of parts) replacement.at += length;
+    await replacement.file.write(parts, replacement.writeOffset);
+    for (const { length } of parts) replacement.writeOffset += length;
   }
 }

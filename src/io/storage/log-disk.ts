@@ -66,7 +66,7 @@ export class LogDisk implements WriterEffects {
       .close(segment.name)
       .catch((cause: unknown) => this.#logError('closing a log file failed', cause));
     // Each attempt on a failing disk creates a temporary file. Remove it, or these files would fill the disk.
-    if (segment.replaces) segments.removeDraft(segment.name, closed);
+    if (segment.isDraft) segments.removeDraft(segment.name, closed);
   }
 
   advanced(): void {
@@ -89,26 +89,26 @@ export class LogDisk implements WriterEffects {
   async #write(segment: WriterSegment, at: number, parts: readonly Uint8Array[]): Promise<void> {
     // The writer has already advanced the segment's offset past this write, so it is the new size of the file. The
     // write at offset 0 is the first one, and creates the file.
-    const bytes = segment.at;
+    const fileBytes = segment.writeOffset;
     try {
       const { segments } = this.#log;
-      const { name, replaces } = segment;
-      const file = await (at === 0 ? segments.create(name, replaces) : segments.writable(name));
+      const { name, isDraft } = segment;
+      const file = await (at === 0 ? segments.create(name, isDraft) : segments.writable(name));
       await file.write(parts, at);
     } catch (cause) {
       if (isAbsent(cause)) await this.#events.checkFiles();
       this.#events.writeFailed(this.#recordError('writing to a log failed', cause));
       return;
     }
-    this.#log.shared.metrics.writtenBytes.add(bytes - at);
+    this.#log.shared.metrics.writtenBytes.add(fileBytes - at);
     if (at === 0) {
       this.#unsyncedNames.add(segment);
       // The file exists now, so add it to the log's list of segments. `true` marks it as not synced yet.
-      const { name, first, life, seed } = segment;
-      this.#log.segments.add({ name, first, life, bytes }, seed, true);
+      const { name, first, generation, seed } = segment;
+      this.#log.segments.add({ name, first, life: generation, bytes: fileBytes }, seed, true);
     }
-    this.#log.segments.grow(segment.name, bytes);
-    if (this.#events.hasReaders()) this.#log.segments.keepRecent(segment.name, at, parts);
+    this.#log.segments.grow(segment.name, fileBytes);
+    if (this.#events.hasReaders()) this.#log.segments.cacheRecent(segment.name, at, parts);
     this.#events.wrote();
   }
 
@@ -152,9 +152,9 @@ export class LogDisk implements WriterEffects {
   async #syncDirectoryEntry(segment: WriterSegment): Promise<void> {
     const { segments } = this.#log;
     // A draft gets its final name now that its content is durable.
-    if (segment.replaces) await segments.publish(segment.name);
+    if (segment.isDraft) await segments.commitDraft(segment.name);
     await segments.syncDirectoryEntries();
-    segment.replaces = false;
+    segment.isDraft = false;
     segments.noteSynced(segment.name);
   }
 

@@ -15,7 +15,7 @@ export interface IdleLog {
   readonly id: string;
   readonly first: number;
   readonly next: number;
-  readonly life: number;
+  readonly generation: number;
   readonly term: number;
   readonly timeMs: number;
   readonly segment: WriterSegment | undefined;
@@ -25,8 +25,12 @@ export interface IdleLog {
  * Truncates the log by starting a new segment at `next`, which supersedes the older segments from there on. Their
  * content is not modified, so after a power failure either the new segment exists or the log is unchanged.
  */
-export async function cutLog(log: IdleLog, next: number, { segments, shared }: LogContext): Promise<WriterSegment> {
-  const generation = log.life + 1;
+export async function truncateLog(
+  log: IdleLog,
+  next: number,
+  { segments, shared }: LogContext,
+): Promise<WriterSegment> {
+  const generation = log.generation + 1;
   const createdMs = Math.max(log.timeMs, shared.clock.wallMs());
   const segment = WriterSegment.create({ id: log.id, first: next, life: generation, createdMs }, shared.checksum);
   const header = segment.takeHeader();
@@ -36,7 +40,7 @@ export async function cutLog(log: IdleLog, next: number, { segments, shared }: L
     const file = await segments.create(segment.name, true);
     await file.write([header], 0);
     await file.sync();
-    await segments.publish(segment.name);
+    await segments.commitDraft(segment.name);
     await segments.syncDirectoryEntries();
   });
   if (log.segment !== undefined) await segments.close(log.segment.name);
@@ -50,10 +54,10 @@ export async function cutLog(log: IdleLog, next: number, { segments, shared }: L
  * only when everything is synced. The mark itself is not synced: if it is lost, that segment is scanned. Its space is
  * reserved first, so records may be appended after it while it is being written.
  */
-export async function markEnd(log: IdleLog, { segments, shared }: LogContext): Promise<void> {
+export async function writeClosingMark(log: IdleLog, { segments, shared }: LogContext): Promise<void> {
   const { segment } = log;
   if (segment === undefined || segment.isNew || segment.isMarked) return;
-  const at = segment.takeMark(closingBytes);
+  const at = segment.reserveClosingMark(closingBytes);
   try {
     const file = await segments.writable(segment.name);
     await file.write([encodeClosing(log, segment.seed, shared.checksum)], at);

@@ -21,7 +21,7 @@ export interface ReadableLog {
   /** Resolves when `end` has advanced or the log has been closed. */
   more(): Promise<void>;
   /** Unregisters a reader that was closed. */
-  forget(reader: SegmentLogReader): void;
+  removeReader(reader: SegmentLogReader): void;
 }
 
 /** The segment that is being read, with its open file and the position in it. */
@@ -83,7 +83,7 @@ export class SegmentLogReader implements LogReader {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#log.forget(this);
+    this.#log.removeReader(this);
     if (!this.#isReading) void this.#closeSegment();
   }
 
@@ -107,7 +107,7 @@ export class SegmentLogReader implements LogReader {
     if (current === undefined) return [];
     const { walk, segment, file } = current;
     // Read up to the end of this segment or of the log, whichever comes first.
-    const limit = Math.min(this.#log.files.limitOf(segment), this.#log.end);
+    const limit = Math.min(this.#log.files.endOf(segment), this.#log.end);
     walk.extend(limit);
     // `walk.at` is the file offset of the next batch, and `walk.neededBytes` is the smallest window with which the walk
     // can continue.
@@ -168,7 +168,7 @@ export class SegmentLogReader implements LogReader {
    */
   async #handleEndOfWalk({ walk, segment }: OpenSegment, limit: number, batches: LogBatch[]): Promise<void> {
     if (walk.expected < limit) batches.push(this.#gapTo(limit, 'damaged'));
-    else if (this.#position < this.#log.files.limitOf(segment)) return;
+    else if (this.#position < this.#log.files.endOf(segment)) return;
     await this.#closeSegment();
   }
 
@@ -180,7 +180,7 @@ export class SegmentLogReader implements LogReader {
     const { files, checksum, end } = this.#log;
     const segment = must(files.find(this.#position), 'a segment with the record');
     try {
-      const head = await files.head(segment);
+      const head = await files.readHeader(segment);
       // The checksums of the batches start from a seed in the segment header. Without a valid header they all fail, and
       // the segment is read as a gap.
       const seed = head.kind === 'good' ? head.seed : 0;
@@ -188,7 +188,11 @@ export class SegmentLogReader implements LogReader {
       if (files.has(segment)) {
         const from = await this.#seek(segment, file, seed);
         // The minimum generation is 0, so that batches of every generation are accepted.
-        this.#current = { segment, file, walk: new SegmentWalk({ ...from, seed, life: 0, limit: end }, checksum) };
+        this.#current = {
+          segment,
+          file,
+          walk: new SegmentWalk({ ...from, seed, minGeneration: 0, limit: end }, checksum),
+        };
         return this.#current;
       }
       await file.close();
@@ -210,7 +214,7 @@ export class SegmentLogReader implements LogReader {
     const index = seekIndexOf(segment);
     const indexed = index.find(this.#position) ?? { sequence: segment.first, at: segmentStart };
     let from = { at: indexed.at, first: indexed.sequence };
-    const walk = new SegmentWalk({ ...from, seed, life: 0, limit: this.#position }, this.#log.checksum);
+    const walk = new SegmentWalk({ ...from, seed, minGeneration: 0, limit: this.#position }, this.#log.checksum);
     // The offset of the first indexed batch after the position. Reads stop there, because the batch that is sought lies
     // before it.
     const end = index.findEnd(this.#position) ?? segment.bytes;

@@ -37,7 +37,7 @@ export class LogStore implements Logs {
     this.#reserveName(name);
     try {
       const { files, logger, checksum } = this.#context;
-      const scanned = this.#correctTime(
+      const scanned = this.#correctLastAppendTime(
         await openLog({ name, folder: directory, files, logger, checksum }, options.damage),
         options,
       );
@@ -46,7 +46,7 @@ export class LogStore implements Logs {
       // The start marker is a file that records where the log begins, so that an external deletion of its oldest
       // segments is noticed. If that has happened, `lostFrom` is the first missing sequence. Only logs that skip
       // corrupt records maintain a marker.
-      if (options.damage === 'skip') opened.files.useStartMarker(opened.note, opened.lostFrom);
+      if (options.damage === 'skip') opened.files.useStartMarker(opened.startMarker, opened.lostFrom);
       const parts = { name, shared: this.#context, segments: opened.files, options };
       const log = new SegmentLog(parts, opened, () => this.#logs.delete(name));
       if (opened.lostFrom !== undefined) await log.checkFiles();
@@ -119,7 +119,7 @@ export class LogStore implements Logs {
     //
     // Other logs copy nothing, but also create and sync the new segment. Its name makes the generation durable.
     // Otherwise a power failure could erase the last generation, and its number would be used again.
-    const from = requiresSync ? Math.max(opened.synced, opened.files.all[0]?.first ?? 1) : opened.next;
+    const from = requiresSync ? Math.max(opened.syncedNext, opened.files.all[0]?.first ?? 1) : opened.next;
     try {
       return await rewriteEnd(opened, { id: opened.id ?? newId(), from, checksum, sync });
     } catch (cause) {
@@ -128,7 +128,7 @@ export class LogStore implements Logs {
       await syncEnd(opened, sync);
       // Append to a new segment in a new generation: a sync of the old segment may have failed, and the attempt may
       // have left a file with the current generation.
-      return { ...opened, segment: undefined, life: opened.life + 1 };
+      return { ...opened, segment: undefined, generation: opened.generation + 1 };
     }
   }
 
@@ -140,11 +140,11 @@ export class LogStore implements Logs {
    * just arrived. A log without one only makes sure that the time is not in the future. If the clock is behind a time
    * that this node has stored itself, the clock is wrong, and the stored times are used instead.
    */
-  #correctTime(opened: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
+  #correctLastAppendTime(opened: OpenedLog, { retention }: ResolvedLogOptions): OpenedLog {
     const wallMs = this.#context.clock.wallMs();
-    const { hasOrigins = false, ownMs = 0 } = opened;
-    if (!hasOrigins) return opened;
-    if (wallMs < ownMs) return { ...opened, timeMs: Math.max(opened.timeMs, ownMs) };
+    const { hasCopiedRecords = false, lastLocalTimeMs = 0 } = opened;
+    if (!hasCopiedRecords) return opened;
+    if (wallMs < lastLocalTimeMs) return { ...opened, timeMs: Math.max(opened.timeMs, lastLocalTimeMs) };
     return { ...opened, timeMs: retention.ageMs === undefined ? Math.min(opened.timeMs, wallMs) : wallMs };
   }
 
@@ -174,7 +174,7 @@ export class LogStore implements Logs {
     }
     for (const log of this.#logs.values()) {
       // When disk space is low, logs that allow it also drop their oldest records.
-      log?.retain(disk.level === 'short' || disk.level === 'full');
+      log?.applyRetention(disk.level === 'short' || disk.level === 'full');
       void log?.maintain();
       if (disk.level !== 'full') log?.retry();
     }
@@ -205,17 +205,17 @@ export class LogStore implements Logs {
  * Whether the log has no segments or was closed cleanly: all records are synced, and the last `segment` can be appended
  * to.
  */
-function isClean({ files, synced, next, segment }: OpenedLog): boolean {
+function isClean({ files, syncedNext: synced, next, segment }: OpenedLog): boolean {
   return files.all.length === 0 || (synced === next && segment !== undefined);
 }
 
 /** Syncs the segments that the previous process may have left unsynced. */
 async function syncEnd(
-  { files, synced }: OpenedLog,
+  { files, syncedNext: synced }: OpenedLog,
   sync: (work: () => Promise<void>) => Promise<void>,
 ): Promise<void> {
   for (const segment of files.all) {
-    if (files.limitOf(segment) > synced) await sync(async () => (await files.writable(segment.name)).sync());
+    if (files.endOf(segment) > synced) await sync(async () => (await files.writable(segment.name)).sync());
   }
   await files.syncDirectoryEntries();
   await files.closeAll();

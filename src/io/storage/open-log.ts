@@ -1,7 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import { type Closing, closingBytes, readClosing } from './machine/closing-mark.js';
 import { logFormatVersion, segmentStart } from './machine/layout.js';
-import { confirmsOlder, findLogEnd, type SegmentEnd, SegmentScan } from './machine/recovery.js';
+import { confirmsOlder, findLogEnd, type SegmentScanResult, SegmentScan } from './machine/recovery.js';
 import { SegmentWalk } from './machine/segment-walk.js';
 import { arrangeSegments, readSegmentName, type SegmentFile } from './machine/segments.js';
 import { WriterSegment } from './machine/writer-segment.js';
@@ -23,7 +23,7 @@ export interface OpenedLog {
    * The generation for new records, which is higher than that of any existing one. It distinguishes them from records
    * that had the same sequences and were lost in a crash.
    */
-  readonly life: number;
+  readonly generation: number;
   /** The latest leader term in the log, for logs that are replicated. */
   readonly term: number;
   /** Time of the newest batch of records. */
@@ -32,9 +32,9 @@ export interface OpenedLog {
    * True if some records were copied from another log and carry its timestamps. Not set if the log ends with a closing
    * mark (the entry that a clean close appends), whose time is from this node's clock.
    */
-  readonly hasOrigins?: boolean;
-  /** The latest stored timestamp that came from this node's own clock. Set together with `hasOrigins`. */
-  readonly ownMs?: number;
+  readonly hasCopiedRecords?: boolean;
+  /** The latest stored timestamp that came from this node's own clock. Set together with `hasCopiedRecords`. */
+  readonly lastLocalTimeMs?: number;
   /** The segment to append to. If undefined, a new one is created. */
   readonly segment: WriterSegment | undefined;
   /** The incomplete end that was cut off, if any. */
@@ -43,12 +43,12 @@ export interface OpenedLog {
    * All records before this sequence are known to be on disk. Later ones were written by a process that may have died
    * before syncing them.
    */
-  readonly synced: number;
+  readonly syncedNext: number;
   /**
    * The start marker: a file that records where the log should begin, so that the loss of its oldest segments is
    * noticed.
    */
-  readonly note: StartMarker;
+  readonly startMarker: StartMarker;
   /** If the oldest segments were deleted externally, the first sequence that they held. */
   readonly lostFrom: number | undefined;
 }
@@ -87,74 +87,81 @@ export async function openLog(location: LogLocation, policy: CorruptionPolicy): 
   // were deleted externally. Only the policy `skip` uses the start marker; `Infinity` turns the check off.
   const expectedFirst = policy === 'skip' ? Math.max(startMarker.first ?? Infinity, recovered.first) : Infinity;
   const lostFrom = expectedFirst < oldest ? expectedFirst : undefined;
-  return { ...recovered, note: startMarker, lostFrom, first: lostFrom ?? Math.max(recovered.first, oldest) };
+  return { ...recovered, startMarker: startMarker, lostFrom, first: lostFrom ?? Math.max(recovered.first, oldest) };
 }
 
 /** The recovered state before the start marker is applied. `first` comes from the closing mark, or is 1. */
-type FoundLog = Omit<OpenedLog, 'note' | 'lostFrom'>;
+type RecoveredLog = Omit<OpenedLog, 'startMarker' | 'lostFrom'>;
 
-async function recoverState(location: LogLocation, files: SegmentFiles, policy: CorruptionPolicy): Promise<FoundLog> {
+async function recoverState(
+  location: LogLocation,
+  files: SegmentFiles,
+  policy: CorruptionPolicy,
+): Promise<RecoveredLog> {
   const last = files.all.at(-1);
   if (last === undefined) return newLog(files);
-  const head = await files.head(last);
+  const head = await files.readHeader(last);
   if (head.kind === 'newer') throwNewerFormat(location.name, head.version);
   const closing = head.kind === 'good' && policy !== 'refuse' ? await findClosing(location, files, last) : undefined;
   if (closing !== undefined) {
     const segment = await resume(files, last, closing.next);
     // The file already ends with a closing mark. Reserving 0 bytes for one records that, so that the writer does not
     // append a second one.
-    segment?.takeMark(0);
+    segment?.reserveClosingMark(0);
     return {
       ...closing,
       files,
       segment,
       ...(await findIdAndGeneration(files, closing)),
-      synced: closing.next,
+      syncedNext: closing.next,
       loss: undefined,
     };
   }
-  const ends = await scanLastSegments(location, files, policy);
-  const end = { ...findLogEnd(ends, policy !== 'skip'), hasOrigins: ends.some((one) => one.hasOrigins === true) };
-  const corrupt = end.damaged[0];
+  const scans = await scanLastSegments(location, files, policy);
+  const end = {
+    ...findLogEnd(scans, policy !== 'skip'),
+    hasCopiedRecords: scans.some((one) => one.hasCopiedRecords === true),
+  };
+  const corrupt = end.corruptRanges[0];
   if (policy === 'refuse' && corrupt !== undefined) throwCorrupt(location.name, corrupt);
   const isIntact = end.lostBytes === 0 && corrupt === undefined;
   const segment = end.canContinue ? await resume(files, last, end.next) : undefined;
-  const { id, first, life } = await findIdAndGeneration(files, end);
+  const { id, first, generation } = await findIdAndGeneration(files, end);
   const loss = end.lostBytes === 0 ? undefined : { from: end.next, bytes: end.lostBytes };
   // If batches are unreadable, the generation jumps by 1000. Those batches may have had higher generations than any
   // readable one, and other nodes may have received them, so reusing such a number would make new records look like
   // duplicates.
-  return { ...end, files, segment, id, first, life: isIntact ? life : life + 1000, loss };
+  return { ...end, files, segment, id, first, generation: isIntact ? generation : generation + 1000, loss };
 }
 
-function newLog(files: SegmentFiles): FoundLog {
-  const start = { id: undefined, first: 1, next: 1, life: 1, term: 0, timeMs: 0, synced: 1 };
+function newLog(files: SegmentFiles): RecoveredLog {
+  const start = { id: undefined, first: 1, next: 1, generation: 1, term: 0, timeMs: 0, syncedNext: 1 };
   return { ...start, files, segment: undefined, loss: undefined };
 }
 
 async function findIdAndGeneration(
   files: SegmentFiles,
-  end: { readonly life: number; readonly first?: number },
-): Promise<Pick<OpenedLog, 'id' | 'first' | 'life'>> {
+  end: { readonly generation: number; readonly first?: number },
+): Promise<Pick<OpenedLog, 'id' | 'first' | 'generation'>> {
   const first = end.first ?? 1;
-  const generation = Math.max(end.life, ...files.all.map((segment) => segment.life)) + 1;
+  const generation = Math.max(end.generation, ...files.all.map((segment) => segment.life)) + 1;
   // Every segment header has the log's id.
   for (const segment of files.all.toReversed()) {
-    const head = await files.head(segment);
-    if (head.kind === 'good') return { id: head.header.id, first, life: generation };
+    const head = await files.readHeader(segment);
+    if (head.kind === 'good') return { id: head.header.id, first, generation: generation };
   }
-  return { id: undefined, first, life: generation };
+  return { id: undefined, first, generation: generation };
 }
 
 /** Prepares appending to an existing segment. Returns `undefined` if its header is unreadable. */
 async function resume(files: SegmentFiles, segment: Segment, next: number): Promise<WriterSegment | undefined> {
-  const head = await files.head(segment);
+  const head = await files.readHeader(segment);
   return head.kind === 'good' ? WriterSegment.resume(segment, head.seed, next) : undefined;
 }
 
 async function findClosing(location: LogLocation, files: SegmentFiles, last: Segment): Promise<Closing | undefined> {
   const at = last.bytes - closingBytes;
-  const head = await files.head(last);
+  const head = await files.readHeader(last);
   if (at < segmentStart || head.kind !== 'good') return undefined;
   const file = await files.openForReading(last);
   try {
@@ -172,26 +179,30 @@ async function scanLastSegments(
   location: LogLocation,
   files: SegmentFiles,
   policy: CorruptionPolicy,
-): Promise<readonly SegmentEnd[]> {
-  const ends: SegmentEnd[] = [];
+): Promise<readonly SegmentScanResult[]> {
+  const scans: SegmentScanResult[] = [];
   for (const segment of files.all.toReversed()) {
-    const end = await scanSegment(location, files, segment);
-    ends.unshift(end);
-    if (policy !== 'refuse' && confirmsOlder(end)) break;
+    const scan = await scanSegment(location, files, segment);
+    scans.unshift(scan);
+    if (policy !== 'refuse' && confirmsOlder(scan)) break;
   }
-  return ends;
+  return scans;
 }
 
-async function scanSegment({ checksum }: LogLocation, files: SegmentFiles, segment: Segment): Promise<SegmentEnd> {
-  const { first, life, bytes } = segment;
-  const limit = files.limitOf(segment);
-  const head = await files.head(segment);
+async function scanSegment(
+  { checksum }: LogLocation,
+  files: SegmentFiles,
+  segment: Segment,
+): Promise<SegmentScanResult> {
+  const { first, life: generation, bytes } = segment;
+  const limit = files.endOf(segment);
+  const head = await files.readHeader(segment);
   // The checksums of the batches start from a seed in the segment header, so without a valid header no batch can be
   // verified. The minimum generation is 0, so that batches of every generation are accepted.
-  const start = { seed: head.kind === 'good' ? head.seed : 0, at: segmentStart, first, life: 0, limit };
+  const start = { seed: head.kind === 'good' ? head.seed : 0, at: segmentStart, first, minGeneration: 0, limit };
   const walk = new SegmentWalk(start, checksum);
   const scan = new SegmentScan(walk, { first, next: limit }, head.kind === 'good' ? head.header.createdMs : 0);
-  if (head.kind !== 'good') return { ...scan.finish(bytes), life, restBytes: bytes };
+  if (head.kind !== 'good') return { ...scan.finish(bytes), generation, trailingBytes: bytes };
   const file = await files.openForReading(segment);
   try {
     for (;;) {

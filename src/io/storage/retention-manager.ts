@@ -1,5 +1,5 @@
 import { cautiousMs } from '../../base/time/cautious-time.js';
-import { lagMsMax } from '../../base/time/clock-check.js';
+import { timestampSkewMsMax } from '../../base/time/clock-check.js';
 import type { LogWriter } from './machine/log-writer.js';
 import { type RetentionSegment, retainedFrom } from './machine/retention.js';
 import type { LogGrace, LogHold, LogRetention } from './log.js';
@@ -7,7 +7,7 @@ import type { Segment, SegmentFiles } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
 
 /** Minimum age at which a segment is rolled (writing continues in a new file), however small `ageMs` is. */
-const fileMsMin = 5000;
+const rollAgeMsMin = 5000;
 /**
  * Number of segments from which a log no longer starts new ones by age. Otherwise small files would pile up while a
  * reader prevents their deletion.
@@ -32,7 +32,7 @@ const graceFilesMax = 1024;
  * hidden from readers but still on disk.
  */
 export class RetentionManager {
-  readonly #log: LogContext;
+  readonly #context: LogContext;
   readonly #files: SegmentFiles;
   readonly #retention: LogRetention;
   readonly #writer: Pick<LogWriter, 'storedNext'>;
@@ -50,7 +50,7 @@ export class RetentionManager {
   #isFull = false;
 
   constructor(log: LogContext, first: number, writer: Pick<LogWriter, 'storedNext'>) {
-    this.#log = log;
+    this.#context = log;
     this.#files = log.segments;
     this.#writer = writer;
     this.#retention = log.options.retention;
@@ -72,7 +72,7 @@ export class RetentionManager {
     return this.#firstRetained;
   }
 
-  /** The limits of the grace period as of the last `retain` or the opening, or `undefined` if there was none. */
+  /** The limits of the grace period as of the last `applyLimits` or the opening, or `undefined` if there was none. */
   get grace(): LogGrace | undefined {
     return this.#grace;
   }
@@ -96,16 +96,16 @@ export class RetentionManager {
 
   /** Discards the records before this sequence, except those that a hold needs. */
   trim(before: number): void {
-    const grace = this.#log.options.findGrace?.();
+    const grace = this.#context.options.findGrace?.();
     // During a grace period, trimmed records are only hidden, unless the period allows trimming and nothing is hidden
     // yet.
     const mayDeleteFiles = grace === undefined || (grace.allowsTrim && this.#firstRetained === this.#first);
-    this.#moveTo(Math.min(before, this.heldFrom), mayDeleteFiles ? Infinity : this.#firstRetained);
+    this.#advanceFirst(Math.min(before, this.heldFrom), mayDeleteFiles ? Infinity : this.#firstRetained);
   }
 
   /** Adjusts to a truncation. The log now ends before `next` or, if `isAhead`, has jumped ahead and begins there. */
   restart(next: number, isAhead: boolean): void {
-    if (isAhead) this.#moveTo(next);
+    if (isAhead) this.#advanceFirst(next);
     else this.#first = Math.min(this.#first, next);
     this.#firstRetained = Math.min(this.#firstRetained, next);
   }
@@ -123,8 +123,8 @@ export class RetentionManager {
     const createdMs = this.#findCreatedMs(last) ?? (newestMs > 0 ? newestMs : Number.POSITIVE_INFINITY);
     // If the segment seems much newer than its newest record, the clock has jumped back. Its age is then meaningless,
     // so it is rolled now.
-    const hasClockJumpedBack = newestMs > 0 && createdMs - newestMs > lagMsMax;
-    if (!hasClockJumpedBack && this.#log.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, fileMsMin)) {
+    const hasClockJumpedBack = newestMs > 0 && createdMs - newestMs > timestampSkewMsMax;
+    if (!hasClockJumpedBack && this.#context.shared.clock.wallMs() - createdMs < Math.max(ageMs / 8, rollAgeMsMin)) {
       return false;
     }
     if (newestMs > 0) (this.#newestMsBySegment ??= new WeakMap()).set(last, newestMs);
@@ -135,11 +135,11 @@ export class RetentionManager {
    * Applies the limits. If `isSpaceShort`, the disk is nearly full, and the oldest segment is dropped if the log allows
    * that. `newestMs` is the time of the newest record, or 0 if unknown.
    */
-  retain(next: number, isSpaceShort: boolean, newestMs: number): void {
+  applyLimits(next: number, isSpaceShort: boolean, newestMs: number): void {
     const limits = this.#retention;
     const segments = this.#files.all;
     // The wall time minus its uncertainty, so that a clock that is ahead does not expire records early.
-    const nowMs = cautiousMs(this.#log.shared.clock);
+    const nowMs = cautiousMs(this.#context.shared.clock);
     const state = {
       segments: segments.map((segment, index) => this.#describeSegment(segment, segments[index + 1], newestMs)),
       first: this.#first,
@@ -147,20 +147,22 @@ export class RetentionManager {
       heldFrom: this.heldFrom,
       nowMs,
     };
-    const grace = this.#log.options.findGrace?.();
+    const grace = this.#context.options.findGrace?.();
     this.#grace = grace;
     // `graceFrom` is the oldest sequence that the earlier limit still protects. The new limits decide where reading
     // begins, unless the grace period keeps the protected records readable.
     const graceFrom = grace === undefined ? Infinity : retainedFrom(grace, { ...state, first: this.#firstRetained });
-    let from = Math.min(retainedFrom(limits, state), grace?.isReadable === true ? graceFrom : Infinity);
+    let newFirst = Math.min(retainedFrom(limits, state), grace?.isReadable === true ? graceFrom : Infinity);
     // Records from `neededFrom` on are still within the limits or held, so deleting them is reported as a loss. A hold
     // may point before the first record, but records that are already gone must not be reported again.
-    const neededFrom = Math.max(this.#first, Math.min(from, state.heldFrom));
+    const neededFrom = Math.max(this.#first, Math.min(newFirst, state.heldFrom));
     // Drop one segment at a time. The next poll of the disk shows whether more must go.
-    const secondSegmentFirst = segments[1]?.first ?? from;
-    if (isSpaceShort && secondSegmentFirst > from && this.#mayDrop(secondSegmentFirst)) from = secondSegmentFirst;
-    if (from > neededFrom) this.#reportDropped(neededFrom, from);
-    this.#moveTo(from, graceFrom);
+    const secondSegmentFirst = segments[1]?.first ?? newFirst;
+    if (isSpaceShort && secondSegmentFirst > newFirst && this.#mayDrop(secondSegmentFirst)) {
+      newFirst = secondSegmentFirst;
+    }
+    if (newFirst > neededFrom) this.#reportDropped(neededFrom, newFirst);
+    this.#advanceFirst(newFirst, graceFrom);
     this.#isFull =
       this.#files.bytes >= (limits.bytesMax ?? Number.POSITIVE_INFINITY) && limits.whenFull !== 'drop-oldest';
   }
@@ -173,7 +175,7 @@ export class RetentionManager {
   }
 
   #mayDrop(next: number): boolean {
-    const { options, shared } = this.#log;
+    const { options, shared } = this.#context;
     return this.#retention.whenFull === 'drop-oldest' && options.mayDrop?.(next, shared.disk.isFull) !== false;
   }
 
@@ -181,7 +183,7 @@ export class RetentionManager {
    * Advances the first readable sequence, and deletes the files before it. Records from `graceFrom` on stay on disk;
    * `Infinity` means that no grace period protects any.
    */
-  #moveTo(first: number, graceFrom = Infinity): void {
+  #advanceFirst(first: number, graceFrom = Infinity): void {
     this.#first = Math.max(this.#first, first);
     this.#firstRetained = Math.min(this.#first, graceFrom);
     const lastFirst = this.#files.all.at(-1)?.first ?? Number.POSITIVE_INFINITY;
@@ -224,19 +226,19 @@ export class RetentionManager {
     const { head } = segment;
     if (head === undefined && this.#retention.ageMs !== undefined) {
       // Ignore errors: readers will report an unreadable header.
-      void this.#files.head(segment).catch(() => undefined);
+      void this.#files.readHeader(segment).catch(() => undefined);
     }
     return head?.kind === 'good' ? head.header.createdMs : undefined;
   }
 
   #reportDropped(from: number, next: number): void {
-    this.#log.shared.metrics.droppedRecords.add(next - from);
-    this.#log.shared.logger.error('a log is full: records were deleted that somebody still needed', {
-      log: this.#log.name,
+    this.#context.shared.metrics.droppedRecords.add(next - from);
+    this.#context.shared.logger.error('a log is full: records were deleted that somebody still needed', {
+      log: this.#context.name,
       from,
       next,
     });
-    this.#log.options.onDropped?.(from, next);
+    this.#context.options.onDropped?.(from, next);
   }
 }
 

@@ -26,12 +26,15 @@ export interface RewriteOptions {
  * because other nodes may already have received the records.
  */
 export async function rewriteEnd(opened: OpenedLog, options: RewriteOptions): Promise<OpenedLog> {
-  const { files, next, timeMs, life } = opened;
+  const { files, next, timeMs, generation } = opened;
   const { from } = options;
   const batches = await readEnd(opened, options);
-  const segment = WriterSegment.create({ id: options.id, first: from, life, createdMs: timeMs }, options.checksum);
+  const segment = WriterSegment.create(
+    { id: options.id, first: from, life: generation, createdMs: timeMs },
+    options.checksum,
+  );
   const bytes = [segment.takeHeader(), ...batches.map((batch) => seal(batch, segment.seed, options))];
-  segment.at = bytes.reduce((sum, part) => sum + part.length, 0);
+  segment.writeOffset = bytes.reduce((sum, part) => sum + part.length, 0);
   segment.next = next;
   // The file is created under a temporary name (`true`) and renamed after the sync, so that an incomplete copy never
   // supersedes the old file.
@@ -39,19 +42,19 @@ export async function rewriteEnd(opened: OpenedLog, options: RewriteOptions): Pr
   await file.write(bytes, 0);
   await options.sync(async () => {
     await file.sync();
-    await files.publish(segment.name);
+    await files.commitDraft(segment.name);
     await files.syncDirectoryEntries();
   });
-  files.add({ name: segment.name, first: from, life, bytes: segment.at }, segment.seed);
+  files.add({ name: segment.name, first: from, life: generation, bytes: segment.writeOffset }, segment.seed);
   files.removeReplaced();
-  return { ...opened, segment, synced: next, life: life + 1 };
+  return { ...opened, segment, syncedNext: next, generation: generation + 1 };
 }
 
 async function readEnd(
   { files, next }: OpenedLog,
   { from, checksum }: RewriteOptions,
 ): Promise<readonly RecordBatch[]> {
-  const log = { first: from, end: next, files, checksum, more: () => Promise.resolve(), forget: () => undefined };
+  const log = { first: from, end: next, files, checksum, more: () => Promise.resolve(), removeReader: () => undefined };
   const reader = new SegmentLogReader(log, from);
   const batches: LogBatch[] = [];
   while (reader.position < next) batches.push(...(await reader.next(readBytes)));
@@ -63,7 +66,7 @@ async function readEnd(
 function seal(batch: RecordBatch, seed: number, { from, checksum }: RewriteOptions): Uint8Array {
   const pending = PendingBatch.copy(batch, batch.timeMs, batch.term ?? 0);
   pending.first = batch.first;
-  return pending.seal({ life: batch.life, seed, synced: from }, checksum);
+  return pending.seal({ generation: batch.life, seed, synced: from }, checksum);
 }
 
 const readBytes = 0x10_0000;

@@ -107,7 +107,7 @@ export class SegmentFiles {
   }
 
   /** The exclusive end sequence of a segment, which is where the next one begins. `Infinity` for the last segment. */
-  limitOf(segment: Segment): number {
+  endOf(segment: Segment): number {
     if (segment.endedAt !== undefined) return segment.endedAt;
     return this.#segments.find(({ first }) => first > segment.first)?.first ?? Number.POSITIVE_INFINITY;
   }
@@ -118,7 +118,7 @@ export class SegmentFiles {
   bytesFrom(sequence: number, next: number): number {
     let sum = 0;
     for (const segment of this.#segments) {
-      const limit = Math.min(this.limitOf(segment), next);
+      const limit = Math.min(this.endOf(segment), next);
       const [count, includedCount] = [limit - segment.first, limit - Math.max(sequence, segment.first)];
       if (count > 0 && includedCount > 0) sum += (segment.bytes * includedCount) / count;
     }
@@ -126,11 +126,11 @@ export class SegmentFiles {
   }
 
   /** Registers a new segment, which supersedes all records from its first sequence on. */
-  add(file: SegmentFile, seed: number, lacksSync = false): void {
+  add(file: SegmentFile, seed: number, isUnsynced = false): void {
     const replaced = this.#segments.filter(({ first }) => first >= file.first);
     this.#replaced = [...this.#replaced, ...replaced];
     this.#segments = this.#segments.filter(({ first }) => first < file.first);
-    this.#segments.push({ ...toSegment(file), seed, lacksSync });
+    this.#segments.push({ ...toSegment(file), seed, lacksSync: isUnsynced });
   }
 
   /** Records that a new segment has been synced; see `Segment.lacksSync`. */
@@ -175,7 +175,7 @@ export class SegmentFiles {
   }
 
   /** Caches the bytes that were just written to the last segment, for `findRecent`. */
-  keepRecent(name: string, at: number, parts: readonly Uint8Array[]): void {
+  cacheRecent(name: string, at: number, parts: readonly Uint8Array[]): void {
     const segment = this.#segments.at(-1);
     if (segment?.name !== name) return;
     if (this.#recent?.segment !== segment) this.#recent = { segment, bytes: new RecentBytes() };
@@ -193,7 +193,7 @@ export class SegmentFiles {
 
   /**
    * Creates a segment file and opens it for writing. A file that supersedes existing records must be a draft until
-   * `publish`, so that a crash before it is complete leaves the older files in effect.
+   * `commitDraft`, so that a crash before it is complete leaves the older files in effect.
    */
   create(name: string, isDraft: boolean): Promise<OpenFile> {
     const created = this.#create(isDraft ? `${name}${draftSuffix}` : name);
@@ -301,7 +301,7 @@ export class SegmentFiles {
   }
 
   /** Renames a draft to its final name. Its content must already be synced. */
-  publish(name: string): Promise<void> {
+  commitDraft(name: string): Promise<void> {
     return this.#files.rename(`${this.folder}/${name}${draftSuffix}`, `${this.folder}/${name}`);
   }
 
@@ -372,7 +372,7 @@ export class SegmentFiles {
   }
 
   /** Reads and caches the header of a segment. A header with an unexpected seed counts as corrupt. */
-  async head(segment: Segment): Promise<SegmentHeaderRead> {
+  async readHeader(segment: Segment): Promise<SegmentHeaderRead> {
     if (segment.head !== undefined) return segment.head;
     const file = await this.openForReading(segment);
     try {
@@ -440,12 +440,12 @@ export class SegmentFiles {
     const [first] = old;
     if (first === undefined || !old.every((segment) => this.has(segment))) return false;
     const segment: Segment = { ...toSegment({ ...first, bytes }), isDraft: true };
-    for (const one of old) one.endedAt = this.limitOf(one);
+    for (const one of old) one.endedAt = this.endOf(one);
     // Update the list before the rename, so that a reader that opens the file afterwards sees that its segment was
     // replaced.
     this.#segments.splice(this.#segments.indexOf(first), old.length, segment);
     try {
-      await this.publish(first.name);
+      await this.commitDraft(first.name);
     } catch (error) {
       for (const one of old) one.endedAt = undefined;
       if (this.has(segment)) this.#segments.splice(this.#segments.indexOf(segment), 1, ...old);
@@ -485,9 +485,9 @@ export interface FoundSegments {
 }
 
 function toSegment(file: SegmentFile): Segment {
-  const { name, first, life, bytes } = file;
+  const { name, first, life: generation, bytes } = file;
   const notYetRead = { head: undefined, index: undefined, endedAt: undefined, seed: undefined };
-  return { name, first, life, bytes, ...notYetRead, isDraft: false, isMissing: false, lacksSync: false };
+  return { name, first, life: generation, bytes, ...notYetRead, isDraft: false, isMissing: false, lacksSync: false };
 }
 
 /** Whether an error means that a file or directory does not exist. */

@@ -19,7 +19,7 @@ import type {
 } from './log.js';
 import { LogCleaner } from './log-cleaner.js';
 import { LogDisk } from './log-disk.js';
-import { cutLog, markEnd, type IdleLog } from './log-end.js';
+import { truncateLog, writeClosingMark, type IdleLog } from './log-end.js';
 import { RetentionManager } from './retention-manager.js';
 import { type ReadableLog, SegmentLogReader } from './log-reader.js';
 import { LogWaiters } from './log-waiters.js';
@@ -46,7 +46,7 @@ import { WriteTick } from './write-tick.js';
 export class SegmentLog implements Log, ReadableLog {
   readonly id: string;
   readonly loss: LogLoss | undefined;
-  readonly #log: LogContext;
+  readonly #context: LogContext;
   readonly #writer: LogWriter;
   #lazyDisk: LogDisk | undefined;
   #lazyMissing: MissingFiles | undefined;
@@ -71,19 +71,19 @@ export class SegmentLog implements Log, ReadableLog {
   #closing: Promise<void> | undefined;
   #cleaning: Promise<unknown> | undefined;
 
-  constructor(log: LogContext, opened: OpenedLog, onClosed: () => void) {
-    const { shared, options } = log;
+  constructor(context: LogContext, opened: OpenedLog, onClosed: () => void) {
+    const { shared, options } = context;
     this.id = opened.id ?? shared.newId();
     this.loss = opened.loss;
-    this.#log = log;
+    this.#context = context;
     this.#onClosed = onClosed;
     const { durability, segmentBytes, waitingBytesMax } = options;
-    const { next, life, term, timeMs, segment } = opened;
-    const start = { id: this.id, next, life, term, timeMs, segment, durability, segmentBytes, waitingBytesMax };
+    const { next, generation, term, timeMs, segment } = opened;
+    const start = { id: this.id, next, generation, term, timeMs, segment, durability, segmentBytes, waitingBytesMax };
     this.#writer = new LogWriter(start, shared.pool, shared.checksum);
     this.#waiters = new LogWaiters(this.#writer, durability);
-    this.#retention = new RetentionManager(log, opened.first, this.#writer);
-    log.segments.onAbsent = () => this.checkFiles();
+    this.#retention = new RetentionManager(context, opened.first, this.#writer);
+    context.segments.onAbsent = () => this.checkFiles();
     // If the last segment is old, continue in a new file. Only whole files expire, so a new record in the old file
     // would keep its old records for another `ageMs`. Delete nothing yet, because callers can protect the records that
     // they need (see `Log.hold`) only after opening.
@@ -92,10 +92,10 @@ export class SegmentLog implements Log, ReadableLog {
 
   get #missingFiles(): MissingFiles {
     const writer = this.#writer;
-    this.#lazyMissing ??= new MissingFiles(this.#log, {
+    this.#lazyMissing ??= new MissingFiles(this.#context, {
       // A file must exist if it has stored records, or if it is being written under its final name, not a temporary
       // one.
-      mustExist: ({ name, first }) => first < this.end || (writer.segment?.name === name && !writer.segment.replaces),
+      mustExist: ({ name, first }) => first < this.end || (writer.segment?.name === name && !writer.segment.isDraft),
       abandon: ({ name }) => {
         if (writer.segment?.name === name) writer.abandon(this.#disk);
       },
@@ -123,7 +123,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   /** Called lazily, because only a log that is written needs a `LogDisk`. */
   #createDisk(): LogDisk {
-    return new LogDisk(this.#log, {
+    return new LogDisk(this.#context, {
       hasReaders: () => this.#readers !== undefined,
       checkFiles: () => this.checkFiles(),
       wrote: () => this.#writer.wrote(this.#disk),
@@ -137,11 +137,11 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   get name(): string {
-    return this.#log.name;
+    return this.#context.name;
   }
 
   get files(): SegmentFiles {
-    return this.#log.segments;
+    return this.#context.segments;
   }
 
   get life(): number {
@@ -177,15 +177,15 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   get isDiskFull(): boolean {
-    return this.#log.shared.disk.isFull;
+    return this.#context.shared.disk.isFull;
   }
 
   get checksum(): Checksum {
-    return this.#log.shared.checksum;
+    return this.#context.shared.checksum;
   }
 
   append(record: LogRecord, timing: WriteTiming = 'turn'): number {
-    this.#checkOpen();
+    this.#checkAcceptsRecords();
     return this.#writer.append(record, this.#scheduleWrite(timing), this.#disk);
   }
 
@@ -199,7 +199,7 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   appendBatch(batch: NewBatch): number {
-    this.#checkOpen();
+    this.#checkAcceptsRecords();
     if (batch.body.length > bodyBytesMax - originBytes) {
       throw new ClusterError(
         'too-large',
@@ -212,7 +212,7 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#writer.appendBatch(batch, this.#scheduleEndOfTurn(), this.#disk);
   }
 
-  stored(durability: Durability = this.#log.options.durability, timing: WriteTiming = 'turn'): Promise<void> {
+  stored(durability: Durability = this.#context.options.durability, timing: WriteTiming = 'turn'): Promise<void> {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     const promise = this.#waiters.wait(durability);
     if (timing === 'turn') this.#tick?.noteWait();
@@ -250,7 +250,7 @@ export class SegmentLog implements Log, ReadableLog {
     // Start at the last segment that was created no later than `wallMs`, and scan from there.
     let from = this.first;
     for (const segment of this.files.all) {
-      const head = await this.files.head(segment);
+      const head = await this.files.readHeader(segment);
       if (head.kind === 'good' && head.header.createdMs > wallMs) break;
       from = Math.max(from, segment.first);
     }
@@ -262,7 +262,7 @@ export class SegmentLog implements Log, ReadableLog {
         }
       }
       // No stored record is new enough, so search those that still wait for the disk.
-      return this.#writer.findWaiting(wallMs);
+      return this.#writer.findUnstoredByTime(wallMs);
     } finally {
       reader.close();
     }
@@ -274,7 +274,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   trim(before: number): void {
     this.#retention.trim(Math.min(before, this.end));
-    this.retain(false);
+    this.applyRetention(false);
   }
 
   /** Starts a new file for later records, so that `trim` can delete all current files. */
@@ -290,8 +290,8 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     assert(this.#cleaning === undefined, 'one call of clean() at a time');
     // Nothing may be deleted during a grace period.
-    if (this.#log.options.findGrace?.() !== undefined) return Promise.resolve(undefined);
-    const cleaner = new LogCleaner(this.#log, {
+    if (this.#context.options.findGrace?.() !== undefined) return Promise.resolve(undefined);
+    const cleaner = new LogCleaner(this.#context, {
       isClosing: () => this.#closing !== undefined,
       syncAll: () => this.stored('synced'),
     });
@@ -304,11 +304,11 @@ export class SegmentLog implements Log, ReadableLog {
   }
 
   async cutEnd(from: number): Promise<void> {
-    this.#checkOpen();
+    this.#checkAcceptsRecords();
     assert(this.#writer.isIdle, 'no record on its way while the end of a log is cut');
     // A position beyond the end discards all records, and the log continues there.
     const isAhead = from > this.next;
-    const segment = await cutLog(this.#idleState(), from, this.#log);
+    const segment = await truncateLog(this.#idleState(), from, this.#context);
     this.#writer.restart(segment);
     this.#retention.restart(from, isAhead);
     for (const reader of this.#readers ?? []) reader.rewind(from);
@@ -323,10 +323,10 @@ export class SegmentLog implements Log, ReadableLog {
    * Applies the retention limits. If `isSpaceShort`, the disk is nearly full, and the oldest segment is dropped if the
    * log's options allow that. Called when the number of segments changes, and periodically by `LogStore`.
    */
-  retain(isSpaceShort: boolean): void {
+  applyRetention(isSpaceShort: boolean): void {
     const { timeMs } = this.#writer;
     if (this.#retention.shouldRollByAge(this.end, timeMs)) this.endFile();
-    this.#retention.retain(this.end, isSpaceShort, timeMs);
+    this.#retention.applyLimits(this.end, isSpaceShort, timeMs);
   }
 
   /**
@@ -350,7 +350,7 @@ export class SegmentLog implements Log, ReadableLog {
       this.#writer.requestSync(this.#disk);
       return;
     }
-    await markEnd(this.#idleState(), this.#log);
+    await writeClosingMark(this.#idleState(), this.#context);
     if (this.#writer.isIdle && this.files.isOpen(segment.name)) await this.files.close(segment.name);
   }
 
@@ -364,16 +364,16 @@ export class SegmentLog implements Log, ReadableLog {
     return new Promise((resolve) => this.#waitingReaders.push(resolve));
   }
 
-  forget(reader: SegmentLogReader): void {
+  removeReader(reader: SegmentLogReader): void {
     this.#readers?.delete(reader);
     if (this.#readers?.size === 0) this.#readers = undefined;
     // The closed reader may be waiting in `more`.
     this.#wakeReaders();
   }
 
-  #checkOpen(): void {
+  #checkAcceptsRecords(): void {
     if (this.#closing !== undefined) throw stoppedError(this.name);
-    const { shared, options } = this.#log;
+    const { shared, options } = this.#context;
     // The last free space is reserved for high-priority logs, and for records that will free space.
     if (shared.disk.isFull && options.priority === 'normal' && options.usesReserve?.() !== true) {
       throw shared.disk.fullError();
@@ -385,13 +385,13 @@ export class SegmentLog implements Log, ReadableLog {
   #scheduleWrite(timing: WriteTiming): number {
     const writer = this.#writer;
     if (timing === 'turn' || this.#isTurnScheduled || !writer.mayHold) return this.#scheduleEndOfTurn();
-    const { clock } = this.#log.shared;
+    const { clock } = this.#context.shared;
     if (!(this.#tick ??= new WriteTick(clock, this.#onTick)).tryDefer()) return this.#scheduleEndOfTurn();
     // Callers that already wait must not share a promise with this deferred record, or they would be delayed until the
     // tick.
     if (!writer.isHolding) this.#waiters.endTurn();
     this.#wasUsed = true;
-    writer.hold();
+    writer.deferWrites();
     return clock.wallMs();
   }
 
@@ -404,33 +404,33 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#isTurnScheduled) return this.#turnMs;
     this.#isTurnScheduled = true;
     this.#wasUsed = true;
-    this.#turnMs = this.#log.shared.clock.wallMs();
-    this.#log.shared.clock.afterTurn(this.#endTurn);
+    this.#turnMs = this.#context.shared.clock.wallMs();
+    this.#context.shared.clock.afterTurn(this.#endTurn);
     return this.#turnMs;
   }
 
   readonly #endTurn = (): void => {
     this.#isTurnScheduled = false;
     this.#waiters.endTurn();
-    this.#writer.endTurn(this.#disk);
+    this.#writer.flush(this.#disk);
     if (this.#waiters.needsSync) this.#writer.requestSync(this.#disk);
   };
 
   #onWriterProgress(): void {
     this.#waiters.settle();
     if (this.#waitingReaders.length > 0) this.#wakeReaders();
-    if (this.#waitingAppenders.length > 0 && !this.#writer.isOverloaded) this.#wakeWriters();
-    if (this.#log.options.durability === 'interval') this.#syncLater();
+    if (this.#waitingAppenders.length > 0 && !this.#writer.isOverloaded) this.#wakeAppenders();
+    if (this.#context.options.durability === 'interval') this.#syncLater();
     if (this.files.all.length === this.#segmentCount && !this.#retention.isRemovalDue) return;
     this.#segmentCount = this.files.all.length;
-    this.retain(false);
+    this.applyRetention(false);
   }
 
   #syncLater(): void {
     const { writtenNext, syncedNext } = this.#writer;
     if (this.#cancelSyncTimer !== undefined || writtenNext <= syncedNext) return;
-    const { clock } = this.#log.shared;
-    this.#cancelSyncTimer = clock.setTimer(after(clock.now(), this.#log.options.syncIntervalMs), () => {
+    const { clock } = this.#context.shared;
+    this.#cancelSyncTimer = clock.setTimer(after(clock.now(), this.#context.options.syncIntervalMs), () => {
       this.#cancelSyncTimer = undefined;
       this.#writer.requestSync(this.#disk);
     });
@@ -438,7 +438,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   #onDropped(from: number, code: DiskErrorCode, cause: unknown): void {
     this.#waiters.fail(from, toError(code, cause));
-    this.#wakeWriters();
+    this.#wakeAppenders();
   }
 
   #wakeReaders(): void {
@@ -447,15 +447,15 @@ export class SegmentLog implements Log, ReadableLog {
     for (const resolve of waits) resolve();
   }
 
-  #wakeWriters(): void {
+  #wakeAppenders(): void {
     const waits = this.#waitingAppenders;
     this.#waitingAppenders = [];
     for (const resolve of waits) resolve();
   }
 
   #idleState(): IdleLog {
-    const { next, life, term, timeMs, segment } = this.#writer;
-    return { id: this.id, first: this.#retention.keptFrom, next, life, term, timeMs, segment };
+    const { next, life: generation, term, timeMs, segment } = this.#writer;
+    return { id: this.id, first: this.#retention.keptFrom, next, generation, term, timeMs, segment };
   }
 
   /**
@@ -463,10 +463,10 @@ export class SegmentLog implements Log, ReadableLog {
    * open would reuse the lost sequences.
    */
   async #preserveEnd(): Promise<void> {
-    const { name, options, shared } = this.#log;
+    const { name, options, shared } = this.#context;
     if (this.files.all.at(-1)?.isMissing !== true || options.damage !== 'skip') return;
     try {
-      this.#writer.restart(await cutLog(this.#idleState(), this.next, this.#log));
+      this.#writer.restart(await truncateLog(this.#idleState(), this.next, this.#context));
     } catch (cause) {
       // The next open will report the end as lost.
       shared.logger.error('the end of a log whose last file was deleted could not be noted', { log: name, cause });
@@ -488,7 +488,7 @@ export class SegmentLog implements Log, ReadableLog {
       }
       await this.#lazyMissing?.whenIdle();
       await this.#preserveEnd();
-      await markEnd(this.#idleState(), this.#log);
+      await writeClosingMark(this.#idleState(), this.#context);
     } finally {
       this.#cancelSyncTimer?.();
       await this.#lazyMissing?.whenIdle();

@@ -41,10 +41,10 @@ export function registerCertificates(
   current: CertificateSource['current'],
   failures: CertificateSource['failures'] = () => [],
 ): Unlisten {
-  const use = { current, failures };
+  const source = { current, failures };
   const all = sourcesByClock.get(clock) ?? new Set();
-  sourcesByClock.set(clock, all.add(use));
-  return () => void all.delete(use);
+  sourcesByClock.set(clock, all.add(source));
+  return () => void all.delete(source);
 }
 
 /**
@@ -79,12 +79,12 @@ export function readValidities(pems: Certificates, paths: Certificates = {}): re
     const expiryDefining = (field === 'ca' ? all : all.slice(0, 2)).toSorted(latestFirst).at(field === 'ca' ? 0 : -1);
     if (expiryDefining === undefined) return [];
     const file = listTlsFiles(paths).find((path) => path === paths[field]);
-    const { name, createdMs, expiresMs } = expiryDefining;
+    const { name, createdMs: validFromMs, expiresMs } = expiryDefining;
     const starts = all.map((one) => one.createdMs);
     const usableMs = field === 'ca' ? Math.min(...starts) : Math.max(...starts.slice(0, 2));
     return {
       name: `${file ?? name} (${field})`,
-      createdMs,
+      createdMs: validFromMs,
       expiresMs,
       usableMs,
       others: all.filter((one) => one !== expiryDefining),

@@ -13,7 +13,7 @@ import { SocketConnection } from './socket-connection.js';
 import { startListening } from './socket-listening.js';
 import { countAcceptFailures, remoteOf } from './tcp-connections.js';
 import { deviceReading, lingerDefaultMs } from './transport-defaults.js';
-import type { UnreadBytes } from './unread-bytes.js';
+import type { SendBufferLimit } from './unread-bytes.js';
 import {
   type UnauthenticatedConnection,
   type UnauthenticatedDropReason,
@@ -44,7 +44,7 @@ export interface LayeredListenerOptions {
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Limits the total size of the send buffers of all clients, which fill up when clients do not read. */
-  readonly unread?: UnreadBytes | undefined;
+  readonly unread?: SendBufferLimit | undefined;
   readonly layers: readonly Layer[];
   /** Timeout for all handshakes of a connection together. */
   readonly handshakeMs: number;
@@ -88,7 +88,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       if (remote === undefined) socket.destroy();
       else this.#onSocket(socket, remote, accept);
     });
-    const failures = { counter: countAcceptFailures(metrics), faults: new WarningLog(clock, logger) };
+    const failures = { counter: countAcceptFailures(metrics), log: new WarningLog(clock, logger) };
     // `true` marks the port as one for clients, which is the first to refuse connections when file descriptors run out.
     const listening = await startListening(server, local, failures, true);
     const close = (): Promise<void> => {
@@ -149,18 +149,18 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       socket: stream,
       clock: this.#options.clock,
       lingerMs: lingerDefaultMs,
-      reading: this.#readTimeSlice,
+      readTimeSlice: this.#readTimeSlice,
       heldBytesMax: deviceReading.receiveBytesMax,
       awake: undefined,
       remote,
       certificate,
       countBytes: () => socket.bytesRead - handshakeBytes,
-      unread: this.#options.unread,
+      sendBufferLimit: this.#options.unread,
       reset: () => void stream.destroy(),
     });
     stream.on('data', (chunk: Buffer) => {
-      // `take` returns false when the connection cannot process more for now. It resumes the stream later.
-      if (!connection.take(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length))) stream.pause();
+      // `onSocketBytes` returns false when the connection cannot process more for now. It resumes the stream later.
+      if (!connection.onSocketBytes(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length))) stream.pause();
     });
     stream.resume();
     return connection;

@@ -6,7 +6,7 @@ import { readingMsMax } from './transport-defaults.js';
  * that such a client sends next cost several times as much as its CONNECT, so with no more time than new connections
  * get, the admitted clients would fall behind.
  */
-const reservedMsMin = 12;
+const prioritizedMsMin = 12;
 
 /**
  * Limits the time that a group of connections spends reading in one event loop turn. That time budget is the slice.
@@ -30,7 +30,7 @@ export class ReadTimeSlice {
   /** True once the current slice has used up its time. */
   #isTimeUsedUp = false;
   #sliceStartedAt: MonotonicMs;
-  #reserved: ReadTimeSlice | undefined;
+  #prioritized: ReadTimeSlice | undefined;
 
   constructor(clock: Clock, sliceMs: number) {
     this.#clock = clock;
@@ -44,8 +44,8 @@ export class ReadTimeSlice {
    * ordinary ones.
    */
   get reserved(): ReadTimeSlice {
-    this.#reserved ??= new ReadTimeSlice(this.#clock, Math.max(this.#sliceMs, reservedMsMin));
-    return this.#reserved;
+    this.#prioritized ??= new ReadTimeSlice(this.#clock, Math.max(this.#sliceMs, prioritizedMsMin));
+    return this.#prioritized;
   }
 
   /** Whether a connection may deliver bytes now. After delivering, it MUST call `mayReadMore`. */
@@ -97,17 +97,17 @@ export class ReadTimeSlice {
     this.#sliceStartedAt = this.#clock.now();
     const waiting = this.#waiting;
     this.#waiting = [];
-    let readCount = 0;
+    let finishedCount = 0;
     let hasTime = true;
     try {
       for (const read of waiting) {
-        readCount += 1;
+        finishedCount += 1;
         read();
         hasTime = this.mayReadMore();
         if (!hasTime) break;
       }
     } finally {
-      if (readCount < waiting.length) this.#waiting = [...waiting.slice(readCount), ...this.#waiting];
+      if (finishedCount < waiting.length) this.#waiting = [...waiting.slice(finishedCount), ...this.#waiting];
       // If the time is used up or reads are still queued, keep this slice until the end of the next turn. Otherwise the
       // reads of that turn would get a new slice immediately after this one.
       if (!hasTime || this.#waiting.length > 0) this.#clock.afterTurn(this.#afterNextTurn);

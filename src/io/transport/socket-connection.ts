@@ -5,7 +5,7 @@ import type { AwakeLoop } from './awake-loop.js';
 import { ByteQueue } from './byte-queue.js';
 import type { ReadTimeSlice } from './read-time-slice.js';
 import { findSystemCode } from './transport-errors.js';
-import { SlowReader, type UnreadBytes } from './unread-bytes.js';
+import { SendBufferAccount, type SendBufferLimit } from './unread-bytes.js';
 import { writeDirectly } from './write-directly.js';
 
 export interface SocketConnectionDeps {
@@ -14,7 +14,7 @@ export interface SocketConnectionDeps {
   /** How long an ended connection waits for the other side to close before it is destroyed. */
   readonly lingerMs: number;
   /** The time that may be spent reading in one event loop turn, shared with the other connections of the same kind. */
-  readonly reading: ReadTimeSlice;
+  readonly readTimeSlice: ReadTimeSlice;
   /** Number of undelivered bytes at which reading from the socket stops. */
   readonly heldBytesMax: number;
   /** Busy-polls for responses after a write. If undefined, the event loop may sleep. */
@@ -22,20 +22,20 @@ export interface SocketConnectionDeps {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
   /** A write up to this length first tries to bypass the socket's stream. MUST NOT be set with TLS. */
-  readonly atOnceBytesMax?: number;
+  readonly directWriteBytesMax?: number;
   readonly countBytes?: () => number;
   /**
    * Limits the total size of the send buffers of all clients, which fill up when clients do not read. Set only for
    * client connections.
    */
-  readonly unread?: UnreadBytes | undefined;
+  readonly sendBufferLimit?: SendBufferLimit | undefined;
   /** Closes the socket with a reset, if this kind of socket has one. */
   readonly reset: () => void;
 }
 
 /**
  * Implements `Connection` over a Node.js socket: TCP, TLS or a Unix socket. Its creator passes the bytes that the
- * socket reads to `take`.
+ * socket reads to `onSocketBytes`.
  *
  * Before `listen` and after `pause`, it buffers up to `heldBytesMax`, so that it still notices a FIN or reset that
  * follows the bytes. Then it stops reading, which applies backpressure. It also stops reading when the shared
@@ -62,12 +62,12 @@ export class SocketConnection implements InnerConnection {
   readonly #directWriteBytesMax: number;
   /** Received bytes that have not been delivered yet. */
   readonly #received = new ByteQueue();
-  readonly #sendBufferLimit: UnreadBytes | undefined;
+  readonly #sendBufferLimit: SendBufferLimit | undefined;
   /**
    * Reports this connection's unsent bytes to `#sendBufferLimit`, which destroys the connections with the most when the total is
    * too large. Created on first use.
    */
-  #sendBufferAccount: SlowReader | undefined;
+  #sendBufferAccount: SendBufferAccount | undefined;
   /**
    * The part of the unsent bytes that belongs to packets which other connections may have queued too (see
    * `#writeRest`). `#sendBufferAccount` counts those separately.
@@ -84,7 +84,7 @@ export class SocketConnection implements InnerConnection {
   #isPaused = false;
   /** Set by `readLater`: stop reading for a millisecond after the current delivery. */
   #shouldDelayNextRead = false;
-  /** True if `take` has stopped the socket, which `#deliver` must resume. */
+  /** True if `onSocketBytes` has stopped the socket, which `#deliver` must resume. */
   #isReadingStopped = false;
   #isDeliveryScheduled = false;
 
@@ -95,12 +95,12 @@ export class SocketConnection implements InnerConnection {
     this.#socket = deps.socket;
     this.#clock = deps.clock;
     this.#lingerMs = deps.lingerMs;
-    this.#readTimeSlice = deps.reading;
+    this.#readTimeSlice = deps.readTimeSlice;
     this.#heldBytesMax = deps.heldBytesMax;
     this.#awake = deps.awake;
     this.#reset = deps.reset;
-    this.#sendBufferLimit = deps.unread;
-    this.#directWriteBytesMax = deps.atOnceBytesMax ?? 0;
+    this.#sendBufferLimit = deps.sendBufferLimit;
+    this.#directWriteBytesMax = deps.directWriteBytesMax ?? 0;
     deps.socket.on('error', (cause) => {
       this.#failure ??= cause;
     });
@@ -140,7 +140,7 @@ export class SocketConnection implements InnerConnection {
     this.#reportUnsentBytes();
   }
 
-  #writeShared(account: SlowReader, bytes: Uint8Array, rest: Uint8Array): void {
+  #writeShared(account: SendBufferAccount, bytes: Uint8Array, rest: Uint8Array): void {
     this.#sharedBytes += rest.length;
     this.#socket.write(rest, (failure) => {
       this.#sharedBytes -= rest.length;
@@ -150,9 +150,9 @@ export class SocketConnection implements InnerConnection {
     account.hold(bytes);
   }
 
-  #getSendBufferAccount(): SlowReader | undefined {
+  #getSendBufferAccount(): SendBufferAccount | undefined {
     if (this.#sendBufferLimit !== undefined) {
-      this.#sendBufferAccount ??= new SlowReader(this.#sendBufferLimit, this.destroy.bind(this));
+      this.#sendBufferAccount ??= new SendBufferAccount(this.#sendBufferLimit, this.destroy.bind(this));
     }
     return this.#sendBufferAccount;
   }
@@ -225,7 +225,7 @@ export class SocketConnection implements InnerConnection {
    * Receives bytes that the socket has read, which are valid only during the call. Returning false stops reading until
    * the socket is resumed.
    */
-  take(bytes: Uint8Array): boolean {
+  onSocketBytes(bytes: Uint8Array): boolean {
     if (this.#isDestroyedOrClosed()) return true;
     this.#awake?.onReceived();
     if (this.#handlers !== undefined && !this.#isPaused && this.#received.length === 0) {

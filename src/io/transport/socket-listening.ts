@@ -13,7 +13,7 @@ import { bindError, findSystemCode, targetToText } from './transport-errors.js';
 export interface ListenFailures {
   readonly counter: Counter;
   /** Logs repeated warnings with a rate limit. */
-  readonly faults: WarningLog;
+  readonly log: WarningLog;
 }
 
 /**
@@ -50,7 +50,7 @@ export function startListening(
       server.on('error', (error) => {
         failures.counter.add();
         const address = targetToText(local);
-        failures.faults.warn(acceptFailedMessage, address, { address, reason: findSystemCode(error) });
+        failures.log.warn(acceptFailedMessage, address, { address, reason: findSystemCode(error) });
       });
       resolve({ local: boundAddress(server, local), close });
     });
@@ -70,10 +70,10 @@ export function startListening(
  * Makes a server close new connections that would use the last file descriptors of the process, and counts and logs
  * each of them.
  */
-export function enforceFileReserve(server: Server, users: PortUsers, { counter, faults }: ListenFailures): void {
+export function enforceFileReserve(server: Server, users: PortUsers, { counter, log }: ListenFailures): void {
   keepFileReserve(server, users, (filesMax) => {
     counter.add();
-    faults.warn(fileReserveMessage, users, { filesMax });
+    log.warn(fileReserveMessage, users, { filesMax });
   });
 }
 

@@ -15,7 +15,7 @@ import { awaitDial } from './socket-dial.js';
 import { isLongPath, type ListenFailures, startListening } from './socket-listening.js';
 import { lingerDefaultMs, pausedBytesMax, readingMsMax, receiveBufferBytes } from './transport-defaults.js';
 import { dialError } from './transport-errors.js';
-import type { UnreadBytes } from './unread-bytes.js';
+import type { SendBufferLimit } from './unread-bytes.js';
 import { transportMetrics } from './transport-metrics.js';
 
 /** Options of TCP connections and Unix sockets. */
@@ -44,7 +44,7 @@ export interface TcpConnectionsOptions {
   /** Whether the ports are for clients. The processes of one machine share such ports. @defaultValue false */
   readonly isForClients?: boolean;
   /** Limits the total bytes that are buffered for all accepted connections. @defaultValue undefined: no limit */
-  readonly unread?: UnreadBytes | undefined;
+  readonly unread?: SendBufferLimit | undefined;
   /** Busy-polls for responses after a write. @defaultValue undefined: the event loop may sleep */
   readonly awake?: AwakeLoop | undefined;
 }
@@ -67,7 +67,7 @@ export class TcpConnections implements Connections {
   readonly #failures: ListenFailures;
   readonly #directWriteBytesMax: number;
   readonly #isForClients: boolean;
-  readonly #unread: UnreadBytes | undefined;
+  readonly #unread: SendBufferLimit | undefined;
   readonly #buffer: Uint8Array;
   readonly #reading: ReadTimeSlice;
 
@@ -79,7 +79,7 @@ export class TcpConnections implements Connections {
     this.#isForClients = options.isForClients ?? false;
     this.#unread = options.unread;
     const errorLog = new WarningLog(options.clock, options.logger ?? silentLogger);
-    this.#failures = { counter: countAcceptFailures(options.metrics ?? noMetrics), faults: errorLog };
+    this.#failures = { counter: countAcceptFailures(options.metrics ?? noMetrics), log: errorLog };
     this.#buffer = new Uint8Array(options.receiveBytesMax ?? receiveBufferBytes);
     this.#reading = new ReadTimeSlice(options.clock, options.readingMsMax ?? readingMsMax);
   }
@@ -124,18 +124,18 @@ export class TcpConnections implements Connections {
     });
   }
 
-  #wrap(socket: Socket, reader: SharedBufferReader, remote: string, unread?: UnreadBytes): SocketConnection {
+  #wrap(socket: Socket, reader: SharedBufferReader, remote: string, unread?: SendBufferLimit): SocketConnection {
     const connection = new SocketConnection({
       socket,
       clock: this.#clock,
       lingerMs: this.#lingerMs,
-      reading: this.#reading,
+      readTimeSlice: this.#reading,
       heldBytesMax: Math.min(pausedBytesMax, this.#buffer.length),
       awake: this.#awake,
       remote,
       certificate: undefined,
-      atOnceBytesMax: this.#directWriteBytesMax,
-      unread,
+      directWriteBytesMax: this.#directWriteBytesMax,
+      sendBufferLimit: unread,
       reset: () => resetSocket(socket),
     });
     reader.connection = connection;
@@ -168,7 +168,7 @@ class SharedBufferReader {
   readonly onread: { buffer: Uint8Array; callback: (length: number, buffer: Uint8Array) => boolean };
 
   constructor(buffer: Uint8Array) {
-    const callback = (length: number): boolean => this.connection?.take(buffer.subarray(0, length)) ?? true;
+    const callback = (length: number): boolean => this.connection?.onSocketBytes(buffer.subarray(0, length)) ?? true;
     this.onread = { buffer, callback };
   }
 }
@@ -194,7 +194,7 @@ function moveToSharedBuffer(accepted: Socket, reader: SharedBufferReader): Socke
 function readByEvents(socket: Socket, reader: SharedBufferReader): Socket {
   socket.on('data', (chunk: Buffer) => {
     const bytes = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
-    if (reader.connection?.take(bytes) === false) socket.pause();
+    if (reader.connection?.onSocketBytes(bytes) === false) socket.pause();
   });
   return socket.resume();
 }

@@ -23,20 +23,20 @@ export const handshakeRotationMs = 2;
  */
 export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemote: typeof remoteOf = remoteOf): void {
   /** Client address of each connection whose handshake is in progress. */
-  const sources = new Map<unknown, string>();
+  const addressBySocket = new Map<unknown, string>();
   const reading = new Set<unknown>();
   /** Paused sockets by client address, in round-robin order. No set is empty. */
   const waiting = new Map<string | undefined, Set<unknown>>();
   let cancelRotation: CancelTimer | undefined;
   const pause = (socket: unknown): void => {
-    const source = sources.get(socket);
+    const source = addressBySocket.get(socket);
     waiting.set(source, (waiting.get(source) ?? new Set()).add(socket));
     reading.delete(socket);
     setReading(socket, false);
   };
   // Resumes a paused socket, and moves its address to the end of the round-robin order.
   const unpause = (socket: unknown): void => {
-    const source = sources.get(socket);
+    const source = addressBySocket.get(socket);
     const sockets = waiting.get(source);
     if (sockets?.delete(socket) !== true) return;
     waiting.delete(source);
@@ -55,17 +55,17 @@ export function throttleHandshakes(server: EventEmitter, clock: Clock, findRemot
   const rotate = (): void => {
     cancelRotation = undefined;
     // Pause as many of the sockets being read as there are waiting ones, oldest first.
-    for (const socket of [...reading].slice(0, sources.size - reading.size)) pause(socket);
+    for (const socket of [...reading].slice(0, addressBySocket.size - reading.size)) pause(socket);
     fillReadSlots();
   };
   const unregister = (socket: unknown): void => {
     unpause(socket);
     reading.delete(socket);
-    sources.delete(socket);
+    addressBySocket.delete(socket);
     fillReadSlots();
   };
   server.on('connection', (socket: Socket) => {
-    sources.set(socket, remoteToSource(findRemote(socket) ?? 'unknown'));
+    addressBySocket.set(socket, remoteToSource(findRemote(socket) ?? 'unknown'));
     socket.once('close', () => unregister(socket));
     if (reading.size < handshakesReadMax) reading.add(socket);
     else pause(socket);

@@ -10,7 +10,7 @@ import { ReadThrottle } from './read-throttle.js';
 /** Parsing budget per event loop turn, in lines. A header is one line, and a chunk of a chunked body is two. */
 const linesPerTurn = 2048;
 /** Maximum number of lines passed to the parser in one call. */
-const linesPerChunk = 256;
+const linesPerPortion = 256;
 /** Fixed cost in lines of each parser call, because the call may complete the headers of a request. */
 const requestLines = 24;
 const lineFeed = 10;
@@ -20,15 +20,15 @@ const lineFeed = 10;
  * default Node.js parses everything that has arrived, which can be thousands of requests per connection, and continues
  * even after the connection is closed.
  *
- * A connection with more than `openMax` pending requests is not read until a response has been sent. Call this before
+ * A connection with more than `pendingRequestsMax` pending requests is not read until a response has been sent. Call this before
  * the first connection.
  */
-export function throttleRequests(server: Server, clock: Clock, openMax: number): void {
+export function throttleRequests(server: Server, clock: Clock, pendingRequestsMax: number): void {
   const budget = new TurnBudget(clock, linesPerTurn);
   const reads = new ReadThrottle(clock);
   const feeds = new WeakMap<Duplex, ParserFeed>();
   server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (stream: Duplex) => {
-    feeds.set(stream, new ParserFeed(stream, budget, reads, openMax));
+    feeds.set(stream, new ParserFeed(stream, budget, reads, pendingRequestsMax));
   });
   server.prependListener('request', (request, response) => feeds.get(request.socket)?.onRequest(request, response));
 }
@@ -41,7 +41,7 @@ class ParserFeed {
   readonly #stream: Duplex;
   readonly #budget: TurnBudget;
   readonly #readThrottle: ReadThrottle;
-  readonly #openMax: number;
+  readonly #pendingRequestsMax: number;
   readonly #parse: (bytes: Buffer) => void;
   /**
    * - `reading`: bytes are parsed as they arrive.
@@ -55,11 +55,11 @@ class ParserFeed {
   /** Remaining bytes of a body with a known length. They are not charged to the budget. */
   #bodyBytes = 0;
 
-  constructor(stream: Duplex, budget: TurnBudget, reads: ReadThrottle, openMax: number) {
+  constructor(stream: Duplex, budget: TurnBudget, reads: ReadThrottle, pendingRequestsMax: number) {
     this.#stream = stream;
     this.#budget = budget;
     this.#readThrottle = reads;
-    this.#openMax = openMax;
+    this.#pendingRequestsMax = pendingRequestsMax;
     // The HTTP server has just added its `data` listener, which feeds the parser. Replace it, and call it from here.
     const parse = stream.listeners('data').at(-1);
     assert(parse !== undefined, 'the HTTP server reads its new connection');
@@ -80,7 +80,7 @@ class ParserFeed {
     let rest = bytes;
     // Once the writable side has ended, no response can be sent, so further requests are not parsed.
     while (rest.length > 0 && !stream.destroyed && !stream.writableEnded) {
-      const length = this.#takeChunk(rest);
+      const length = this.#takePortion(rest);
       if (length === 0) return stream.pause().unshift(rest);
       this.#parse(rest.subarray(0, length));
       rest = rest.subarray(length);
@@ -95,18 +95,18 @@ class ParserFeed {
   /**
    * Returns the number of bytes that may be parsed now. If that is 0, the stream is resumed when parsing may continue.
    */
-  #takeChunk(bytes: Buffer): number {
+  #takePortion(bytes: Buffer): number {
     if (this.#state === 'waitsForTurn') return 0;
     if (this.#bodyBytes > 0) {
       const length = Math.min(this.#bodyBytes, bytes.length);
       this.#bodyBytes -= length;
       return length;
     }
-    if (this.#pendingRequests > this.#openMax) {
+    if (this.#pendingRequests > this.#pendingRequestsMax) {
       this.#state = 'waitsForAnswer';
       return 0;
     }
-    const { length, lines } = findChunk(bytes);
+    const { length, lines } = findPortion(bytes);
     const mayParse = this.#state === 'hasTurn' || this.#budget.take(lines + requestLines);
     this.#state = mayParse ? 'reading' : 'waitsForTurn';
     if (mayParse) return length;
@@ -137,14 +137,14 @@ class ParserFeed {
  * Finds the portion of the bytes for the next parser call. It ends at an empty line at the latest, so it contains at
  * most one request, and nothing of that request's body or of the protocol after an upgrade.
  */
-function findChunk(bytes: Buffer): { readonly length: number; readonly lines: number } {
+function findPortion(bytes: Buffer): { readonly length: number; readonly lines: number } {
   let length = 0;
-  for (let lines = 1; lines <= linesPerChunk; lines += 1) {
+  for (let lines = 1; lines <= linesPerPortion; lines += 1) {
     const end = bytes.indexOf(lineFeed, length);
     if (end < 0) return { length: bytes.length, lines };
     // An empty line: at most a CR precedes the LF.
     if (end - length <= 1) return { length: end + 1, lines };
     length = end + 1;
   }
-  return { length, lines: linesPerChunk };
+  return { length, lines: linesPerPortion };
 }

@@ -96,7 +96,7 @@ export class TlsConnections implements Connections {
     this.#errorLog = new WarningLog(options.clock, options.logger ?? silentLogger);
     const parts = { clock: options.clock, logger: options.logger ?? silentLogger, metrics };
     this.#handshakeLimit = new UnauthenticatedLimit(parts, { port: 'cluster', connectionsMax: handshakesMax });
-    this.#failures = { counter: countAcceptFailures(metrics), faults: this.#errorLog };
+    this.#failures = { counter: countAcceptFailures(metrics), log: this.#errorLog };
     this.#handshakeFailures = transportMetrics.handshakeFailed.in(metrics);
   }
 
@@ -226,7 +226,7 @@ export class TlsConnections implements Connections {
       socket,
       clock: this.#options.clock,
       lingerMs: this.#options.lingerMs ?? lingerDefaultMs,
-      reading: this.#readTimeSlice,
+      readTimeSlice: this.#readTimeSlice,
       heldBytesMax: pausedBytesMax,
       awake: this.#options.awake,
       remote,
@@ -235,7 +235,7 @@ export class TlsConnections implements Connections {
     });
     socket.on('data', (chunk: Buffer) => {
       const bytes = new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
-      if (!connection.take(bytes)) socket.pause();
+      if (!connection.onSocketBytes(bytes)) socket.pause();
     });
     return connection;
   }

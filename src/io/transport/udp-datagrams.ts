@@ -41,7 +41,7 @@ export class UdpDatagrams implements Datagrams {
   constructor(options: UdpDatagramsOptions) {
     const { clock, resolver, logger = silentLogger } = options;
     const counter = transportMetrics.sendFailed.in(options.metrics ?? noMetrics);
-    const failures = { counter, text: options.sendFailedText ?? sendFailedText, faults: new WarningLog(clock, logger) };
+    const failures = { counter, text: options.sendFailedText ?? sendFailedText, log: new WarningLog(clock, logger) };
     this.#deps = { clock, logger, resolver, failures };
   }
 
@@ -90,7 +90,7 @@ export class UdpDatagrams implements Datagrams {
 interface SendFailures {
   readonly counter: Counter;
   readonly text: string;
-  readonly faults: WarningLog;
+  readonly log: WarningLog;
 }
 
 interface SocketDeps extends Pick<NameCacheDeps, 'clock' | 'logger'> {
@@ -109,7 +109,7 @@ class UdpSocket implements DatagramSocket {
   /** Cache of parsed destination addresses. */
   readonly #targets = new Map<string, Target | undefined>();
   /** Recent senders, by IP address. */
-  readonly #origins = new Map<string, Origin>();
+  readonly #senders = new Map<string, Sender>();
   #handle: DatagramHandler | undefined;
   #closing: Promise<void> | undefined;
 
@@ -145,13 +145,13 @@ class UdpSocket implements DatagramSocket {
    * Sends to the cached addresses of a host name without delay. If a lookup then finds new addresses, the datagram is
    * sent to those too.
    */
-  #sendToName(names: NameCache, { host: name, port }: Target, bytes: Buffer): void {
+  #sendToName(dnsCache: NameCache, { host: name, port }: Target, bytes: Buffer): void {
     const sendTo = (hosts: readonly string[]): void => {
       for (const host of this.#chooseHosts(hosts, port)) this.#socket.send(bytes, port, host, this.#onSent);
     };
-    const cached = names.find(name);
+    const cached = dnsCache.find(name);
     sendTo(cached);
-    const isWaiting = names.wait(name, (found) => {
+    const isWaiting = dnsCache.wait(name, (found) => {
       if (found.length === 0) this.#failures.counter.add();
       sendTo(found.filter((host) => !cached.includes(host)));
     });
@@ -168,8 +168,8 @@ class UdpSocket implements DatagramSocket {
     if (hosts.length < 2) return hosts;
     const since = this.#clock.now() - reachableMs;
     const recent = hosts.find((host) => {
-      const origin = this.#origins.get(host);
-      return origin?.port === port && origin.heardAt > since;
+      const origin = this.#senders.get(host);
+      return origin?.port === port && origin.lastSeenAt > since;
     });
     return recent === undefined ? hosts : [recent];
   }
@@ -207,7 +207,7 @@ class UdpSocket implements DatagramSocket {
   #onFailed(cause: unknown): void {
     this.#failures.counter.add();
     const reason = findSystemCode(cause) ?? 'unknown';
-    this.#failures.faults.warn(this.#failures.text, reason, { reason });
+    this.#failures.log.warn(this.#failures.text, reason, { reason });
   }
 
   readonly #onMessage = (message: Buffer, from: RemoteInfo): void => {
@@ -222,17 +222,17 @@ class UdpSocket implements DatagramSocket {
    * it does not hash it again for each datagram.
    */
   #recordSender(from: RemoteInfo): string {
-    const origin = this.#origins.get(from.address);
-    const heardAt = this.#clock.now();
+    const origin = this.#senders.get(from.address);
+    const lastSeenAt = this.#clock.now();
     if (origin !== undefined && origin.port === from.port) {
-      origin.heardAt = heardAt;
+      origin.lastSeenAt = lastSeenAt;
       return origin.text;
     }
     const host = from.address.startsWith(mappedPrefix) ? from.address.slice(mappedPrefix.length) : from.address;
     const text = host.includes(':') ? `[${host}]:${from.port}` : `${host}:${from.port}`;
     // Sender addresses can be forged, so their number is unbounded. Clearing the table is simple and cheap.
-    if (this.#origins.size >= addressesMax) this.#origins.clear();
-    this.#origins.set(from.address, { port: from.port, text, heardAt });
+    if (this.#senders.size >= addressesMax) this.#senders.clear();
+    this.#senders.set(from.address, { port: from.port, text, lastSeenAt });
     return text;
   }
 
@@ -268,10 +268,10 @@ interface Target {
 }
 
 /** A sender's most recent port, its formatted `host:port`, and the time of its last datagram. */
-interface Origin {
+interface Sender {
   readonly port: number;
   readonly text: string;
-  heardAt: number;
+  lastSeenAt: number;
 }
 
 /** How long an address is assumed to work after a datagram was received from it. */

@@ -69,9 +69,9 @@ const allowanceBytes = 4096;
 const extraBytesMin = 16 * 1024 * 1024;
 const countEveryMs = 100;
 
-interface Entry {
+interface TrackedConnection {
   readonly newcomer: NewConnection;
-  source: Source;
+  source: AddressGroup;
   bytes: number;
   cancelTimer: CancelTimer | undefined;
 }
@@ -80,10 +80,10 @@ interface Entry {
  * The unauthenticated connections of one source address, oldest first. All addresses of an IPv6 /64 prefix count as one
  * source. `silent` holds the connections that are not known to have sent anything.
  */
-interface Source {
+interface AddressGroup {
   readonly name: string;
-  readonly all: Set<Entry>;
-  readonly silent: Set<Entry>;
+  readonly all: Set<TrackedConnection>;
+  readonly silent: Set<TrackedConnection>;
 }
 
 /**
@@ -100,13 +100,13 @@ export class UnauthenticatedLimit {
   readonly #deps: UnauthenticatedLimitDeps;
   readonly #options: UnauthenticatedLimitOptions;
   readonly #log: WarningLog;
-  readonly #sources = new Map<string, Source>();
+  readonly #sources = new Map<string, AddressGroup>();
   /** The addresses, grouped by their number of connections. `#largestSize` is the highest key, or 0. */
-  readonly #sourcesBySize = new Map<number, Set<Source>>();
+  readonly #sourcesBySize = new Map<number, Set<AddressGroup>>();
   /** Connections that have sent more than `allowanceBytes`. */
-  readonly #overAllowance = new Set<Entry>();
+  readonly #overAllowance = new Set<TrackedConnection>();
   /** Connections whose `countBytes` is polled. */
-  readonly #polled = new Set<Entry>();
+  readonly #polled = new Set<TrackedConnection>();
   #largestSize = 0;
   #size = 0;
   /** Sum over all connections of the bytes beyond `allowanceBytes`. */
@@ -131,7 +131,7 @@ export class UnauthenticatedLimit {
     const { connectionsMax = Infinity } = this.#options;
     if (this.#size >= connectionsMax && !this.makeSpace(connection.remote)) return undefined;
     const source = this.#toSource(connection.remote);
-    const entry: Entry = { newcomer: connection, source, bytes: 0, cancelTimer: undefined };
+    const entry: TrackedConnection = { newcomer: connection, source, bytes: 0, cancelTimer: undefined };
     this.#addToSource(entry, true);
     if (timeoutMs !== undefined) {
       entry.cancelTimer = whenOverdue(clock, after(clock.now(), timeoutMs), () => this.#drop(entry, 'late'));
@@ -172,12 +172,12 @@ export class UnauthenticatedLimit {
     return 16 * (this.#sources.get(remoteToSource(remote))?.all.size ?? 0) < this.#largestSize;
   }
 
-  #toSource(remote: string): Source {
+  #toSource(remote: string): AddressGroup {
     const name = remoteToSource(remote);
     return this.#sources.get(name) ?? { name, all: new Set(), silent: new Set() };
   }
 
-  #addToSource(entry: Entry, isSilent: boolean): void {
+  #addToSource(entry: TrackedConnection, isSilent: boolean): void {
     const { source } = entry;
     this.#sources.set(source.name, source);
     source.all.add(entry);
@@ -186,7 +186,7 @@ export class UnauthenticatedLimit {
   }
 
   /** Removes an entry from its address. Returns false if it was already removed. */
-  #removeFromSource(entry: Entry): boolean {
+  #removeFromSource(entry: TrackedConnection): boolean {
     const { source } = entry;
     if (!source.all.delete(entry)) return false;
     source.silent.delete(entry);
@@ -195,7 +195,7 @@ export class UnauthenticatedLimit {
     return true;
   }
 
-  #move(entry: Entry, remote: string): void {
+  #move(entry: TrackedConnection, remote: string): void {
     const source = this.#toSource(remote);
     const isSilent = entry.source.silent.has(entry);
     if (source === entry.source || !this.#removeFromSource(entry)) return;
@@ -204,7 +204,7 @@ export class UnauthenticatedLimit {
   }
 
   /** Returns the oldest connection that has sent nothing. Polled byte counts may be stale, so each is read again. */
-  #findSilent({ silent }: Source): Entry | undefined {
+  #findSilent({ silent }: AddressGroup): TrackedConnection | undefined {
     for (const entry of silent) {
       if ((entry.newcomer.countBytes?.() ?? 0) === 0) return entry;
       silent.delete(entry);
@@ -216,7 +216,7 @@ export class UnauthenticatedLimit {
     for (const entry of this.#polled) this.#updateBytes(entry, entry.newcomer.countBytes?.() ?? 0);
   }
 
-  #updateBytes(entry: Entry, total: number): void {
+  #updateBytes(entry: TrackedConnection, total: number): void {
     if (total <= entry.bytes || !entry.source.all.has(entry)) return;
     entry.source.silent.delete(entry);
     this.#extraBytes += bytesOverAllowance(total) - bytesOverAllowance(entry.bytes);
@@ -230,13 +230,13 @@ export class UnauthenticatedLimit {
     }
   }
 
-  #drop(entry: Entry, why: UnauthenticatedDropReason): void {
+  #drop(entry: TrackedConnection, why: UnauthenticatedDropReason): void {
     if (!this.#remove(entry)) return;
     this.#report(entry.source.name, why);
     entry.newcomer.drop(why);
   }
 
-  #remove(entry: Entry): boolean {
+  #remove(entry: TrackedConnection): boolean {
     if (!this.#removeFromSource(entry)) return false;
     this.#overAllowance.delete(entry);
     this.#extraBytes -= bytesOverAllowance(entry.bytes);
@@ -252,12 +252,12 @@ export class UnauthenticatedLimit {
    * Moves an address to its new group in `#sourcesBySize`. Its number of connections changes by one, so `#largestSize`
    * can be maintained without a search.
    */
-  #updateSizeIndex(source: Source, change: 1 | -1): void {
+  #updateSizeIndex(source: AddressGroup, change: 1 | -1): void {
     const bySize = this.#sourcesBySize;
     const { size } = source.all;
     const before = bySize.get(size - change);
     if (before?.delete(source) === true && before.size === 0) bySize.delete(size - change);
-    if (size > 0) bySize.set(size, (bySize.get(size) ?? new Set<Source>()).add(source));
+    if (size > 0) bySize.set(size, (bySize.get(size) ?? new Set<AddressGroup>()).add(source));
     if (size > this.#largestSize || !bySize.has(this.#largestSize)) this.#largestSize = size;
     this.#size += change;
   }

@@ -1,15 +1,15 @@
 /**
  * Limits the total size of the send buffers of all clients of a node, so that clients that do not read cannot exhaust
  * its memory. These bytes are off-heap, so the limits on heap usage do not see them. Each connection reports its queued
- * bytes through its own `SlowReader`, and above the limit the connections with the most are closed.
+ * bytes through its own `SendBufferAccount`, and above the limit the connections with the most are closed.
  *
  * A *shared chunk* is one array that is queued for several connections, such as a large message with many subscribers.
  * It counts only once toward the total.
  */
-export class UnreadBytes {
+export class SendBufferLimit {
   readonly #bytesMax: number;
   readonly #onClosed: (bytes: number) => void;
-  readonly #readers = new Set<SlowReader>();
+  readonly #accounts = new Set<SendBufferAccount>();
   /** Reference count of each shared chunk: the number of connections that have it queued. */
   readonly #chunks = new Map<Uint8Array, number>();
   #bytes = 0;
@@ -33,18 +33,18 @@ export class UnreadBytes {
   }
 
   /**
-   * Called by `SlowReader` when its queued bytes change. Above the limit this closes connections, possibly the calling
+   * Called by `SendBufferAccount` when its queued bytes change. Above the limit this closes connections, possibly the calling
    * one.
    */
-  change(reader: SlowReader, addedBytes: number): void {
+  change(account: SendBufferAccount, addedBytes: number): void {
     this.#bytes += addedBytes;
-    if (reader.bytes > 0) this.#readers.add(reader);
-    else this.#readers.delete(reader);
+    if (account.bytes > 0) this.#accounts.add(account);
+    else this.#accounts.delete(account);
     if (this.#bytes > this.#bytesMax && !this.#isClosing) this.#closeLargest();
   }
 
   /**
-   * Called by `SlowReader` to change the reference count of a chunk. Returns the change in memory, which is nonzero
+   * Called by `SendBufferAccount` to change the reference count of a chunk. Returns the change in memory, which is nonzero
    * only for the first and the last reference.
    */
   share(chunk: Uint8Array, change: 1 | -1): number {
@@ -55,7 +55,7 @@ export class UnreadBytes {
     return before === 0 || count === 0 ? change * chunk.length : 0;
   }
 
-  /** Called by `SlowReader`. Returns the size of a chunk divided by the number of connections that have it queued. */
+  /** Called by `SendBufferAccount`. Returns the size of a chunk divided by the number of connections that have it queued. */
   partOf(chunk: Uint8Array): number {
     return chunk.length / (this.#chunks.get(chunk) ?? 1);
   }
@@ -67,12 +67,12 @@ export class UnreadBytes {
   #closeLargest(): void {
     this.#isClosing = true;
     try {
-      const weighed = Array.from(this.#readers, (reader) => ({ reader, weight: reader.weigh() }));
-      for (const { reader } of weighed.toSorted((left, right) => right.weight - left.weight)) {
+      const weighed = Array.from(this.#accounts, (account) => ({ reader: account, weight: account.weigh() }));
+      for (const { reader: account } of weighed.toSorted((left, right) => right.weight - left.weight)) {
         if (this.#bytes <= this.#bytesMax * 0.75) return;
-        this.#onClosed(reader.bytes);
-        reader.end();
-        reader.close();
+        this.#onClosed(account.bytes);
+        account.end();
+        account.close();
       }
     } finally {
       this.#isClosing = false;
@@ -80,21 +80,21 @@ export class UnreadBytes {
   }
 }
 
-/** Counts the queued bytes of one connection toward `UnreadBytes`. `end` MUST be called when the connection closes. */
-export class SlowReader {
+/** Counts the queued bytes of one connection toward `SendBufferLimit`. `end` MUST be called when the connection closes. */
+export class SendBufferAccount {
   /**
    * Closes the connection immediately. It can be called during a write to any connection, so it MUST notify its owner
    * asynchronously.
    */
   readonly close: () => void;
-  readonly #limit: UnreadBytes;
+  readonly #limit: SendBufferLimit;
   readonly #chunks: Uint8Array[] = [];
   #unsharedBytes = 0;
   #chunkBytes = 0;
   #isEnded = false;
 
-  constructor(all: UnreadBytes, close: () => void) {
-    this.#limit = all;
+  constructor(limit: SendBufferLimit, close: () => void) {
+    this.#limit = limit;
     this.close = close;
   }
 

@@ -23,7 +23,7 @@ const producedBytesMax = 16 * 1024 * 1024;
  * messages from the application and from other nodes cannot be paused, and the limits for slow clients do not count
  * this queue.
  */
-const waitingBytesMax = 64 * 1024 * 1024;
+const queuedBytesMax = 64 * 1024 * 1024;
 /** Minimum size for tracking a chunk as shared. A smaller chunk counts once for each of its clients. */
 const sharedBytesMin = 1024;
 
@@ -50,7 +50,7 @@ export class WriteTimeSlice {
   readonly #writeQueue = new Set<ClientWrite>();
   /** Callbacks that resume the paused senders, in FIFO order. */
   readonly #pausedSenders = new Set<() => void>();
-  #isBehind = false;
+  #areSendersPaused = false;
   /** Time spent writing since `#runQueue` last started. */
   #spentMs = 0;
   /** True while `#runQueue` is scheduled or running. New writes are then queued. */
@@ -73,7 +73,7 @@ export class WriteTimeSlice {
 
   /** True while senders must pause. */
   get isBehind(): boolean {
-    return this.#isBehind;
+    return this.#areSendersPaused;
   }
 
   /** Calls `write` now if this turn has budget left, and otherwise queues it. */
@@ -90,15 +90,15 @@ export class WriteTimeSlice {
   }
 
   /** Counts a message that was produced for a client, and pauses the senders if there are too many bytes. */
-  count(bytes: number): void {
+  countMessage(bytes: number): void {
     this.#messagesUntilCheck -= 1;
     this.#producedBytes += bytes;
     if (this.#producedBytes > producedBytesMax) this.#pauseSenders();
   }
 
-  /** Like `count`, for a chunk that other clients may receive too. */
+  /** Like `countMessage`, for a chunk that other clients may receive too. */
   countChunk(chunk: Uint8Array): void {
-    this.count(chunk.length);
+    this.countMessage(chunk.length);
     if (chunk.length < sharedBytesMin) return;
     if (this.#countedChunks.has(chunk)) this.#repeatedBytes += chunk.length;
     else this.#countedChunks.add(chunk);
@@ -116,7 +116,7 @@ export class WriteTimeSlice {
         this.#pauseSenders();
       }
     }
-    return this.#isBehind;
+    return this.#areSendersPaused;
   }
 
   /**
@@ -137,7 +137,7 @@ export class WriteTimeSlice {
    * they are resumed. Settles like `work`, which MUST NOT throw.
    */
   runBacklog<Result>(work: () => Result | Promise<Result>): Result | Promise<Result> {
-    if (this.#isBehind) return new Promise((resolve) => this.readLater(() => resolve(this.runBacklog(work))));
+    if (this.#areSendersPaused) return new Promise((resolve) => this.whenResumed(() => resolve(this.runBacklog(work))));
     const begunAt = this.#clock.now();
     const result = work();
     this.countBacklog(this.#clock.now() - begunAt);
@@ -147,15 +147,15 @@ export class WriteTimeSlice {
   /**
    * Queues a callback that resumes a paused sender. They run in FIFO order. Call this only while `isBehind` is true.
    */
-  readLater(read: () => void): void {
-    this.#pausedSenders.add(read);
+  whenResumed(resume: () => void): void {
+    this.#pausedSenders.add(resume);
   }
 
   #pauseSenders(): void {
-    if (this.#isBehind) return;
-    this.#isBehind = true;
+    if (this.#areSendersPaused) return;
+    this.#areSendersPaused = true;
     const resumeSenders = (): void => {
-      this.#isBehind = false;
+      this.#areSendersPaused = false;
       this.#producedBytes = 0;
       this.#repeatedBytes = 0;
       this.#countedChunks = new WeakSet();
@@ -173,10 +173,10 @@ export class WriteTimeSlice {
    * Resumes the first paused sender. It is queued like a write, and returns true to be called again for the next one.
    */
   readonly #resumeSender = (): boolean => {
-    const [read] = this.#pausedSenders;
-    if (read === undefined || this.#isBehind) return false;
-    this.#pausedSenders.delete(read);
-    read();
+    const [resume] = this.#pausedSenders;
+    if (resume === undefined || this.#areSendersPaused) return false;
+    this.#pausedSenders.delete(resume);
+    resume();
     return true;
   };
 
@@ -218,7 +218,7 @@ export class WriteTimeSlice {
     for (const write of this.#writeQueue) {
       do {
         // Stop when the time is used up, unless the queue holds too much memory.
-        if (this.#spentMs >= writingMsMax && this.#producedBytes - this.#repeatedBytes <= waitingBytesMax) return;
+        if (this.#spentMs >= writingMsMax && this.#producedBytes - this.#repeatedBytes <= queuedBytesMax) return;
       } while (this.#run(write));
       this.#writeQueue.delete(write);
     }

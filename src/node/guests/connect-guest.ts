@@ -54,7 +54,7 @@ export interface GuestOptions extends Given<typeof guestFields> {}
 
 /** Connects to a running node as a guest. Rejects with `unavailable` and the addresses it tried, `unauthorized`, or `invalid-options`. */
 export async function connectGuest(options: GuestOptions = {}): Promise<GuestNode> {
-  const { key, acceptedKeys, tls } = read(guestFields, options, { of: 'connectGuest' });
+  const { key, acceptedKeys, tls } = read(guestFields, options, { ownerName: 'connectGuest' });
   const resolved = resolveNodeOptions({ name: 'guest', key, acceptedKeys, tls }, createOptionSources());
   const environment = await createGuestEnvironment(resolved);
   return connectGuestIn(environment, resolved.key, options, resolved.acceptedKeys);
@@ -69,7 +69,7 @@ export async function connectGuestIn(
 ): Promise<GuestNode> {
   const { clock, callClock = clock, random, secrets, connections, logger, metrics } = environment;
   const self = { name: `${guestNamePrefix}${random.below(0x1_0000_0000).toString(36)}`, epoch: clock.wallMs() };
-  const { timeoutMs, label, addresses = local().seeds } = read(guestFields, options, { of: 'connectGuest' });
+  const { timeoutMs, label, addresses = local().seeds } = read(guestFields, options, { ownerName: 'connectGuest' });
   const codec = createMsgpackCodec();
   const links = new GuestLinks(
     { self, clock, secrets, connections, logger, metrics },

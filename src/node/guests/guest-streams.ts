@@ -8,21 +8,21 @@ import { streamAccessContract, streamAccessHandlers } from '../../state/streams/
  * command line, that connects without joining the cluster. This is separate from `serveGuests`, because a node of
  * `scalebus/core` has no streams.
  *
- * It adds two checks to the removal of a stream. `refuseUsed` runs before it, and rejects if the stream is in use.
+ * It adds two checks to the removal of a stream. `rejectIfInUse` runs before it, and rejects if the stream is in use.
  * `findDeclared` runs after it. It returns `undefined` unless a resource (a configuration document of the cluster)
  * still declares the stream, and otherwise reports whether the stream has already been recreated (`isBack`).
  */
 export const guestStreams = defineFeature({
   name: 'streams of guests',
   onLinked: (host) => {
-    const refuseUsed = async (stream: string): Promise<void> =>
+    const rejectIfInUse = async (stream: string): Promise<void> =>
       (await import('./refuse-used-stream.js')).refuseUsedStream(host, stream);
     const findDeclared = async (stream: string): Promise<{ isBack: boolean } | undefined> => {
       const { streams: running } = await host.use(streams);
       const isDeclared = await running.parts.owners?.hasResource(stream);
       return isDeclared === true ? { isBack: !running.isMissing(stream) } : undefined;
     };
-    const handlers = streamAccessHandlers(host.api(streams), { refuseUsed, findDeclared });
+    const handlers = streamAccessHandlers(host.api(streams), { refuseUsed: rejectIfInUse, findDeclared });
     host.clusterParts.rpc.register(streamAccessContract, handlers, {
       id: 'node',
       // The tag tells other nodes that this release supports device history.

@@ -80,7 +80,11 @@ export class TopicMeter {
     const seconds = Math.max(this.#recentMs, 1) / 1000;
     return {
       perSecond: totalRecent / seconds,
-      topics: busiest.rows.map(({ topic, count, recent }) => ({ topic, count, perSecond: recent / seconds })),
+      topics: busiest.rows.map(({ topic, count, recent: decayedCount }) => ({
+        topic,
+        count,
+        perSecond: decayedCount / seconds,
+      })),
     };
   }
 

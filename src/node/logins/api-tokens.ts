@@ -38,7 +38,7 @@ export interface TokenParts extends TokenListParts {
   readonly secrets: Secrets;
   readonly notifier: TokenNotifier;
   /** The health checks of the node, which show a notice for tokens that expire soon. */
-  readonly concerns: NodeHealth;
+  readonly health: NodeHealth;
 }
 
 /** A token without its hash, and without `mark`, the fingerprint of its creator's password. */
@@ -48,7 +48,7 @@ export interface TokenInfo extends Omit<StoredToken, 'hash' | 'mark'> {
 
 /** A user's request for a new token, with its lifetime and optionally a subset of the user's permissions (`rights`). */
 export interface TokenRequest extends Pick<StoredToken, 'label' | 'rights'> {
-  readonly lifeMs: number;
+  readonly lifetimeMs: number;
 }
 
 /** A token is `sbt_<id>_<secret>`. */
@@ -113,7 +113,7 @@ export class ApiTokens {
   readonly #unlisten: Unlisten;
   readonly #removeHealthCheck: Unlisten;
   /** When each known token was last presented with its correct secret. */
-  readonly #usedMs = new Map<string, number>();
+  readonly #lastUsedMs = new Map<string, number>();
   #hasRegistry = false;
   /**
    * Resolves with the first snapshot of the registry watch. Undefined before the first check, and after the watch has
@@ -126,9 +126,14 @@ export class ApiTokens {
     this.#parts = parts;
     const { clock, logger, notifier } = parts;
     this.#list = new TokenList(parts);
-    this.#deletions = new PendingRevocations({ clock, logger, end: (id) => this.#remove([id]), lifetimeMs: Infinity });
+    this.#deletions = new PendingRevocations({
+      clock,
+      logger,
+      end: (id) => this.#deleteFromRegistry([id]),
+      lifetimeMs: Infinity,
+    });
     this.#unlisten = notifier.onRevoked((id) => this.#revokeWithoutRegistry(id));
-    this.#removeHealthCheck = parts.concerns.addCheck(() => this.#findExpiring(), 'token');
+    this.#removeHealthCheck = parts.health.addCheck(() => this.#findExpiring(), 'token');
     parts.registry.whenPresent(() => void (this.#hasRegistry = true));
   }
 
@@ -136,7 +141,7 @@ export class ApiTokens {
    * Returns the name under which failed attempts are rate limited. Unknown ids share one name, so that inventing ids
    * gains no further attempts.
    */
-  nameOf(token: string): string {
+  rateLimitNameOf(token: string): string {
     const [, id = ''] = tokenPattern.exec(token) ?? [];
     return this.#cachedTokens.has(id) ? `token ${id}` : 'unknown token';
   }
@@ -171,7 +176,7 @@ export class ApiTokens {
     const hasEnded = (): boolean => revoked.cancelled || logins.resume(session, hashInput) === undefined;
     const user = logins.resume(session, hashInput);
     if (user === undefined || revoked.cancelled) return undefined;
-    this.#usedMs.set(id, majorityMs(clock));
+    this.#lastUsedMs.set(id, majorityMs(clock));
     if (hasExpired()) return undefined;
     return new Caller(user, access, {
       token: { id, parent, grants: toGrants(stored), revoked, hasExpired, hasEnded },
@@ -186,7 +191,7 @@ export class ApiTokens {
    */
   async create(
     caller: Caller,
-    { label, rights, lifeMs }: TokenRequest,
+    { label, rights, lifetimeMs }: TokenRequest,
     hasPassword: boolean,
   ): Promise<TokenInfo & { readonly token: string }> {
     const { clock, access, logins, secrets } = this.#parts;
@@ -211,7 +216,7 @@ export class ApiTokens {
       label,
       ...withoutUndefined({ rights, parent: parent?.id }),
       createdMs,
-      expiresMs: Math.min(createdMs + lifeMs, endMs),
+      expiresMs: Math.min(createdMs + lifetimeMs, endMs),
     };
     // Validates the permissions: this throws for a malformed pattern.
     toGrants(metadata);
@@ -230,8 +235,8 @@ export class ApiTokens {
   /** Lists the caller's tokens. An administrator of accounts gets the tokens of all users. */
   async list(caller: Caller): Promise<readonly TokenInfo[]> {
     this.#requireRegistry();
-    const { living } = await this.#list.read();
-    return living
+    const { validTokens } = await this.#list.read();
+    return validTokens
       .filter(({ id, stored }) => mayManageToken(caller, id, stored))
       .map(({ id, stored }) => toInfo(id, stored));
   }
@@ -250,7 +255,7 @@ export class ApiTokens {
     const [revocation] = await Promise.allSettled([within(clock, registryWaitMs, revoking)]);
     if (revocation.status === 'fulfilled') return undefined;
     const [deletion] = await Promise.allSettled([
-      within(clock, electionWaitMs, this.#remove([id])),
+      within(clock, electionWaitMs, this.#deleteFromRegistry([id])),
       notifier.notifyRevoked(id),
     ]);
     if (deletion.status === 'fulfilled') return undefined;
@@ -272,7 +277,7 @@ export class ApiTokens {
    */
   #findExpiring(): readonly HealthFinding[] {
     const nowMs = majorityMs(this.#parts.clock);
-    return [...this.#usedMs].flatMap(([id, usedMs]): HealthFinding | [] => {
+    return [...this.#lastUsedMs].flatMap(([id, usedMs]): HealthFinding | [] => {
       const token = this.#cachedTokens.get(id)?.token;
       if (token === undefined || !expiresSoon(token, nowMs)) return [];
       const { user, createdMs, expiresMs } = token;
@@ -292,7 +297,7 @@ export class ApiTokens {
     if (!idPattern.test(id)) return;
     this.#revokedWithoutRegistry.set(id, true);
     this.#deletions.add(id, 'the registry');
-    this.#forget(id);
+    this.#evictAndRevoke(id);
   }
 
   /**
@@ -306,11 +311,11 @@ export class ApiTokens {
     if (stored === undefined || !mayManageToken(caller, id, stored)) {
       throw new ClusterError('not-found', `${caller.name} has no such token; see scalebus token ls`);
     }
-    await this.#remove([id]);
-    this.#forget(id);
+    await this.#deleteFromRegistry([id]);
+    this.#evictAndRevoke(id);
   }
 
-  async #remove(ids: readonly string[]): Promise<void> {
+  async #deleteFromRegistry(ids: readonly string[]): Promise<void> {
     const writes = ids.map((id) => ({ type: 'delete', path: `${tokensPath}/${id}` }) as const);
     await this.#parts.registry.commit({ conditions: [], writes });
   }
@@ -319,10 +324,13 @@ export class ApiTokens {
     this.#requireRegistry();
     // The token is stored with a fingerprint of its creator's password (`mark`), so that it can be cleaned up after a
     // password change.
-    const { living, endedIds, findMark } = await this.#list.read();
-    if (endedIds.length > 0) await this.#remove(endedIds.slice(0, deletionsMax));
-    const text = JSON.stringify({ ...token, mark: account === undefined ? undefined : await findMark?.(account) });
-    requireCapacity(living, token.user, text.length);
+    const { validTokens, endedIds, findPasswordFingerprint } = await this.#list.read();
+    if (endedIds.length > 0) await this.#deleteFromRegistry(endedIds.slice(0, deletionsMax));
+    const text = JSON.stringify({
+      ...token,
+      mark: account === undefined ? undefined : await findPasswordFingerprint?.(account),
+    });
+    requireCapacity(validTokens, token.user, text.length);
     // `ifRevision: 0` creates the key only if it does not exist.
     await this.#parts.registry.put(`${tokensPath}/${id}`, text, { ifRevision: 0 });
   }
@@ -353,7 +361,7 @@ export class ApiTokens {
         error: (error: unknown) => {
           this.#parts.logger.debug('the console no longer follows the tokens', { error });
           this.#firstSnapshot = undefined;
-          for (const id of this.#cachedTokens.keys()) this.#forget(id);
+          for (const id of this.#cachedTokens.keys()) this.#evictAndRevoke(id);
           reject(ClusterError.from(error, 'unavailable'));
         },
       });
@@ -363,21 +371,21 @@ export class ApiTokens {
   #applyEvent(event: RegistryEvent): void {
     if (event.type === 'snapshot') {
       const present = new Set(event.entries.map(({ path }) => pathToId(path)));
-      for (const id of this.#cachedTokens.keys()) if (!present.has(id)) this.#forget(id);
+      for (const id of this.#cachedTokens.keys()) if (!present.has(id)) this.#evictAndRevoke(id);
     }
     for (const change of event.type === 'snapshot' ? event.entries : event.changes) {
       const id = pathToId(change.path);
       const value = 'value' in change ? change.value : undefined;
       const cached = this.#cachedTokens.get(id);
       if (value !== undefined && value === cached?.text) continue;
-      if (value === undefined || cached !== undefined) this.#forget(id);
+      if (value === undefined || cached !== undefined) this.#evictAndRevoke(id);
       if (value !== undefined) this.#cachedTokens.set(id, new LazyToken(value));
     }
   }
 
-  #forget(id: string): void {
+  #evictAndRevoke(id: string): void {
     this.#cachedTokens.delete(id);
-    this.#usedMs.delete(id);
+    this.#lastUsedMs.delete(id);
     this.#revocations.revoke(id, { why: 'its token was revoked', keepsSessions: false });
   }
 }
@@ -403,8 +411,8 @@ function mayManageToken(caller: Caller, id: string, { user }: StoredToken): bool
  * that somebody who can write to the registry cannot change them without invalidating the token.
  */
 function toHashInput(token: string, { user, rights, expiresMs, parent }: Omit<StoredToken, 'hash'>): string {
-  const lists = rights && Object.entries(rights).toSorted(([left], [right]) => (left < right ? -1 : 1));
-  return JSON.stringify([token, user, expiresMs, lists, parent]);
+  const sortedPermissions = rights && Object.entries(rights).toSorted(([left], [right]) => (left < right ? -1 : 1));
+  return JSON.stringify([token, user, expiresMs, sortedPermissions, parent]);
 }
 
 function toGrants({ rights }: Pick<StoredToken, 'rights'>): Grants | undefined {

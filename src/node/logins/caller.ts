@@ -134,13 +134,13 @@ export class Caller {
    * Whether the caller has a permission for `name`, which is a topic without wildcards, a service, a stream, or an area
    * of the console such as `devices`.
    */
-  allows(right: Permission, name: string): boolean {
-    return this.principal.allows(right, name);
+  allows(permission: Permission, name: string): boolean {
+    return this.principal.allows(permission, name);
   }
 
   /** Throws `unauthorized` unless the caller has the permission. */
-  require(right: Permission, name: string): void {
-    this.principal.require(right, name);
+  require(permission: Permission, name: string): void {
+    this.principal.require(permission, name);
   }
 
   /**
@@ -186,8 +186,8 @@ export class Caller {
   }
 
   /** The areas of the console, such as `devices`, for which the caller has this permission. */
-  areas(right: 'view' | 'manage'): readonly AdminArea[] {
-    return adminAreas.filter((area) => this.allows(right, area));
+  areas(permission: 'view' | 'manage'): readonly AdminArea[] {
+    return adminAreas.filter((area) => this.allows(permission, area));
   }
 }
 
@@ -196,18 +196,20 @@ export class Caller {
  * console, so it loses all permissions immediately, even before its connections are checked again.
  */
 function followAccount(access: Access, account: string): () => Principal {
-  let last: { readonly found: Principal; readonly own: Principal } | undefined;
+  let cached: { readonly accountPrincipal: Principal; readonly effectivePrincipal: Principal } | undefined;
   return () => {
     // A tenant uses its own names for topics and devices, which differ from the cluster-wide ones. `translates-tenants`
     // declares that this entry point converts them, and so may serve the accounts of tenants.
     const accountPrincipal = access.principalOf(account, 'translates-tenants');
-    if (last?.found === accountPrincipal) return last.own;
+    if (cached?.accountPrincipal === accountPrincipal) return cached.effectivePrincipal;
     const { name, revoked } = accountPrincipal;
-    last = {
-      found: accountPrincipal,
-      own: mayUseConsole(access, account) ? accountPrincipal : new Principal({ name, grants: {}, revoked }),
+    cached = {
+      accountPrincipal: accountPrincipal,
+      effectivePrincipal: mayUseConsole(access, account)
+        ? accountPrincipal
+        : new Principal({ name, grants: {}, revoked }),
     };
-    return last.own;
+    return cached.effectivePrincipal;
   };
 }
 
@@ -229,19 +231,19 @@ export const tokenActions = [
 ] as const;
 
 /** Creates the principal of a token, which may do only what both its own permissions and its creator's allow. */
-function narrowPrincipal(maker: Principal, token: UsedToken): Principal {
+function narrowPrincipal(creator: Principal, token: UsedToken): Principal {
   const intersect = <A extends Action>(action: A): ((subject: Subjects[A]) => boolean) | undefined => {
     const tokenAllows: ((subject: Subjects[A]) => boolean) | undefined = (token.grants ?? fullGrants)[action];
-    if (tokenAllows === undefined || !maker.hasAny(action)) return undefined;
-    return (subject) => !token.hasExpired() && tokenAllows(subject) && maker.allows(action, subject);
+    if (tokenAllows === undefined || !creator.hasAny(action)) return undefined;
+    return (subject) => !token.hasExpired() && tokenAllows(subject) && creator.allows(action, subject);
   };
   const grants = {
     ...Object.fromEntries(tokenActions.map((action) => [action, intersect(action)])),
     receive: intersect('receive'),
   };
-  const { name, scope } = maker;
+  const { name, scope } = creator;
   // Within a tenant, `part` holds the quotas of the individual account, and the token shares those.
-  const { quotas } = maker.part ?? maker;
-  const tokenInfo = { id: token.id, maker, hasExpired: () => token.hasExpired() };
+  const { quotas } = creator.part ?? creator;
+  const tokenInfo = { id: token.id, creator, hasExpired: () => token.hasExpired() };
   return new Principal({ name, scope, quotas, grants, revoked: token.revoked, token: tokenInfo });
 }

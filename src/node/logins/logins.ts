@@ -47,7 +47,7 @@ export class EarlyLogin extends ClusterError {
 export interface KnownUser {
   readonly user: ConsoleUser;
   /** A hash of the user's credentials, which changes whenever they do. Undefined for a user from a login function. */
-  readonly key?: Uint8Array;
+  readonly credentialsHash?: Uint8Array;
   /** True if the account key or the password that was verified has since been replaced. */
   readonly hasEnded?: () => boolean;
 }
@@ -57,7 +57,7 @@ export interface KnownUser {
  * password, for which `password` holds the password or its hash. The password of a user of the console is checked like
  * an account key.
  */
-interface StoredUser extends Required<Pick<KnownUser, 'user' | 'key'>> {
+interface StoredUser extends Required<Pick<KnownUser, 'user' | 'credentialsHash'>> {
   readonly hashedKey: Uint8Array | undefined;
   readonly password?: string | undefined;
 }
@@ -86,15 +86,18 @@ export class Logins {
     const { secrets, login, waitForAccounts } = this.#sources;
     const stored = this.#find(name);
     if (stored !== undefined) {
-      const { user, key } = stored;
+      const { user, credentialsHash } = stored;
       const matchedCredential = await this.#findMatchingCredential(stored, textToBytes(password));
       // The account may have changed during the check.
-      if (matchedCredential === undefined || !secrets.isEqual(key, this.#find(name)?.key ?? emptyBytes)) {
+      if (
+        matchedCredential === undefined ||
+        !secrets.isEqual(credentialsHash, this.#find(name)?.credentialsHash ?? emptyBytes)
+      ) {
         return undefined;
       }
       return {
         user,
-        key,
+        credentialsHash,
         hasEnded: () => String(this.#find(name)?.[matchedCredential]) !== String(stored[matchedCredential]),
       };
     }
@@ -121,8 +124,10 @@ export class Logins {
    * Creates the data of a session. Its `proof` is an HMAC of the token, keyed with the user's credentials, which
    * `resume` verifies.
    */
-  toSession({ user, key }: KnownUser, token: string): SessionUser {
-    return key === undefined ? { user } : { user, proof: this.#sources.secrets.hmac(key, textToBytes(token)) };
+  toSession({ user, credentialsHash }: KnownUser, token: string): SessionUser {
+    return credentialsHash === undefined
+      ? { user }
+      : { user, proof: this.#sources.secrets.hmac(credentialsHash, textToBytes(token)) };
   }
 
   /**
@@ -134,7 +139,7 @@ export class Logins {
     // A session without a proof came from a login function, so it is valid only at a console that has one.
     if (proof === undefined) return login === undefined ? undefined : user;
     const stored = this.#find(user.name);
-    return stored !== undefined && secrets.isEqual(proof, secrets.hmac(stored.key, textToBytes(token)))
+    return stored !== undefined && secrets.isEqual(proof, secrets.hmac(stored.credentialsHash, textToBytes(token)))
       ? stored.user
       : undefined;
   }
@@ -161,13 +166,13 @@ export class Logins {
     if (consoleUser !== undefined) {
       const { password, mayChange = false } =
         typeof consoleUser === 'string' ? { password: consoleUser, mayChange: true } : consoleUser;
-      const key = sha256(textToBytes(password));
-      return { user: { name, mayChange }, key, hashedKey: key };
+      const credentialsHash = sha256(textToBytes(password));
+      return { user: { name, mayChange }, credentialsHash, hashedKey: credentialsHash };
     }
     const [hashedKey, password] = [accounts?.keyOf(name), accounts?.passwordOf?.(name)];
     const key = password === undefined ? hashedKey : sha256(textToBytes(`${hashedKey?.join()} ${password}`));
     if (key === undefined || !mayUseConsole(accounts, name)) return undefined;
-    return { user: { name, account: name }, key, hashedKey, password };
+    return { user: { name, account: name }, credentialsHash: key, hashedKey, password };
   }
 }
 

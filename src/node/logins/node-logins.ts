@@ -66,9 +66,9 @@ export function createLogins(
     logins,
     secrets,
     notifier: createTokenNotifier(host),
-    concerns: healthOf(host),
+    health: healthOf(host),
     // The fingerprints of the accounts' passwords, by which tokens are found to be obsolete.
-    readMarks: () => readPasswordMarks(host),
+    readPasswordFingerprints: () => readPasswordMarks(host),
   });
   return { logins, tokens };
 }

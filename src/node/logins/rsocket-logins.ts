@@ -34,14 +34,14 @@ export class RsocketLogins {
     if (credentials === undefined) {
       throw new ClusterError('unauthorized', 'send simple or bearer authentication in the metadata of SETUP');
     }
-    const account = 'token' in credentials ? this.#checks.tokens.nameOf(credentials.token) : credentials.user;
-    // `guard` rate-limits failed logins by address and account. `isRight` tells it whether the attempt succeeded, and
+    const account = 'token' in credentials ? this.#checks.tokens.rateLimitNameOf(credentials.token) : credentials.user;
+    // `guard` rate-limits failed logins by address and account. `isSecretCorrect` tells it whether the attempt succeeded, and
     // `held` is called instead of the check while the client is locked out.
     const caller = await this.#host.clusterParts.guesses.guard(
       { way: 'rsocket', remote, account, secret: metadata },
       () => this.#findCaller(credentials),
       {
-        isRight: (found) => found !== undefined,
+        isSecretCorrect: (found) => found !== undefined,
         held: () => {
           throw new ClusterError('overloaded', 'too many wrong passwords or tokens: wait a minute');
         },

@@ -18,7 +18,7 @@ export interface TokenListParts {
    * Resolves with a function that returns the fingerprint of an account's current password. A token stores the
    * fingerprint of its creator's password, and has ended once the two differ.
    */
-  readonly readMarks: () => ReturnType<typeof readPasswordMarks>;
+  readonly readPasswordFingerprints: () => ReturnType<typeof readPasswordMarks>;
 }
 
 /** A token that is still valid. */
@@ -31,11 +31,11 @@ export interface LiveToken {
 
 /** The tokens of the cluster at one moment. */
 export interface TokenListing {
-  readonly living: readonly LiveToken[];
+  readonly validTokens: readonly LiveToken[];
   /** Ids of the tokens that have expired, whose parent or account is gone, or whose account's password has changed. */
   readonly endedIds: readonly string[];
   /** Returns the fingerprint of an account's password. `undefined` if the accounts could not be read. */
-  readonly findMark: Awaited<ReturnType<typeof readPasswordMarks>> | undefined;
+  readonly findPasswordFingerprint: Awaited<ReturnType<typeof readPasswordMarks>> | undefined;
 }
 
 const tokensOfUserMax = 100;
@@ -75,27 +75,27 @@ export class TokenList {
   }
 
   async #readNow(): Promise<TokenListing> {
-    const { registry, clock, logger, readMarks } = this.#parts;
+    const { registry, clock, logger, readPasswordFingerprints } = this.#parts;
     const { entries } = await registry.list(tokensPath);
     // Read the accounts after the tokens. In the other order, a token that was created just after a password change
     // would be compared with the old password, and deleted. Tolerate a failure, because an operator must be able to log
     // in and repair the configuration.
-    const findMark = await readMarks().catch((error: unknown) => {
+    const findPasswordFingerprint = await readPasswordFingerprints().catch((error: unknown) => {
       logger.debug('the tokens were not compared with their accounts', { error });
       return undefined;
     });
     const yieldIfDue = createYield(clock);
     const ids = new Set(entries.map(({ path }) => pathToId(path)));
     const parsed = new Map<string, LazyToken>();
-    const marks = new Map<string, string | undefined>();
-    const hasEnded = async ({ user, parent, mark, expiresMs }: StoredToken): Promise<boolean> => {
+    const fingerprintByUser = new Map<string, string | undefined>();
+    const hasEnded = async ({ user, parent, mark: storedFingerprint, expiresMs }: StoredToken): Promise<boolean> => {
       // Ended tokens get deleted, so use the earliest plausible time: a clock that is ahead must not end a valid token.
       if (expiresMs <= cautiousMs(clock) || (parent !== undefined && !ids.has(parent))) return true;
-      if (mark === undefined || findMark === undefined) return false;
-      if (!marks.has(user)) marks.set(user, await findMark(user));
-      return mark !== marks.get(user);
+      if (storedFingerprint === undefined || findPasswordFingerprint === undefined) return false;
+      if (!fingerprintByUser.has(user)) fingerprintByUser.set(user, await findPasswordFingerprint(user));
+      return storedFingerprint !== fingerprintByUser.get(user);
     };
-    const living: LiveToken[] = [];
+    const validTokens: LiveToken[] = [];
     const endedIds: string[] = [];
     for (const { path, value } of entries) {
       await yieldIfDue();
@@ -108,10 +108,10 @@ export class TokenList {
       if (await hasEnded(stored)) endedIds.push(id);
       // The two checks use different times: `cautiousMs` is the earliest plausible one, and `majorityMs` that of most
       // nodes. A token that has expired only by the second is no longer valid, but is not deleted yet.
-      else if (stored.expiresMs > majorityMs(clock)) living.push({ id, stored, length: value.length });
+      else if (stored.expiresMs > majorityMs(clock)) validTokens.push({ id, stored, length: value.length });
     }
     this.#parsed = parsed;
-    return { living, endedIds, findMark };
+    return { validTokens, endedIds, findPasswordFingerprint };
   }
 }
 
@@ -122,12 +122,12 @@ export function ownerOf(user: string): string {
 }
 
 /** Throws `overloaded` unless the user may have another token with this many characters. */
-export function requireCapacity(living: readonly LiveToken[], user: string, length: number): void {
+export function requireCapacity(validTokens: readonly LiveToken[], user: string, length: number): void {
   const countUnits = (tokens: readonly LiveToken[]): number =>
     tokens.reduce((sum, one) => sum + Math.ceil(one.length / unitLength), Math.ceil(length / unitLength));
   const owner = ownerOf(user);
-  const owned = living.filter(({ stored }) => ownerOf(stored.user) === owner);
-  const [clusterUnits, ownerUnits] = [countUnits(living), countUnits(owned)];
+  const owned = validTokens.filter(({ stored }) => ownerOf(stored.user) === owner);
+  const [clusterUnits, ownerUnits] = [countUnits(validTokens), countUnits(owned)];
   if (owned.filter(({ stored }) => stored.user === user).length >= tokensOfUserMax) {
     throw new ClusterError('overloaded', `${user} has ${tokensOfUserMax} tokens: revoke one`);
   }

@@ -33,7 +33,7 @@ export interface ResolvedNodeOptions
  * and the expected value.
  */
 export function resolveNodeOptions(options: NodeOptions, sources: OptionSources): ResolvedNodeOptions {
-  const validated = read(nodeFields, options, { of: 'createNode' });
+  const validated = read(nodeFields, options, { ownerName: 'createNode' });
   checkStorageOptions(validated);
   const core = resolveCoreOptions(validated, sources);
   return {

@@ -25,7 +25,7 @@ export interface ProcessPosition {
  */
 export function toProcessOptions(groupOptions: NodeOptions, { number, group, seeds }: ProcessPosition): NodeOptions {
   // Normalize to one spelling per option, so that the overrides below cannot set an option twice.
-  const options = read(nodeFields, groupOptions, { of: 'createNode', withoutDefaults: true });
+  const options = read(nodeFields, groupOptions, { ownerName: 'createNode', withoutDefaults: true });
   const { port, data, edge, profile = local() } = options;
   const offset = number - 1;
   const advertised = findAddress(options.advertise ?? '');

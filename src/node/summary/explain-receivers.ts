@@ -93,7 +93,7 @@ function judgeNode(view: NodeView, publisher: NodeView): readonly Receiver[] {
   const rows = subscriptions.map((match): Receiver => {
     const { gets, reason } = judgeMatch(match, view, publisher);
     const counters = similar.find(({ id }) => id === match.id);
-    const remarks = describeLimits(match, node === publisher.node) + describeLosses(counters);
+    const remarks = describeOptions(match, node === publisher.node) + describeLosses(counters);
     return { node, subscription: match.id, patterns: match.patterns, gets, reason: reason + remarks };
   });
   for (const { id, patterns, difference } of similar) {
@@ -104,18 +104,24 @@ function judgeNode(view: NodeView, publisher: NodeView): readonly Receiver[] {
     : [{ node, patterns: [], gets: 'no', reason: 'No subscription of this node matches the topic or comes close.' }];
 }
 
-function judgeMatch({ id, group, local, broker }: Match, view: NodeView, publisher: NodeView): Verdict {
+function judgeMatch(
+  { id, group, local: takesLocalEvents, broker: takesRemoteEvents }: Match,
+  view: NodeView,
+  publisher: NodeView,
+): Verdict {
   const { node } = view;
-  const isLocal = node === publisher.node;
-  if (isLocal && !local) {
+  const isOnPublisher = node === publisher.node;
+  if (isOnPublisher && !takesLocalEvents) {
     return { gets: 'no', reason: 'The pattern matches, but the subscription takes only events of other nodes.' };
   }
-  if (!isLocal && !broker) {
+  if (!isOnPublisher && !takesRemoteEvents) {
     return { gets: 'no', reason: 'The pattern matches, but the subscription takes only events of its own node.' };
   }
   if (typeof group === 'string') return judgeGroup(group, id, view, publisher);
   const route = publisher.nodes.find((one) => one.node === node);
-  if (isLocal || (route?.linked === true && !route.suspect)) return { gets: 'yes', reason: 'The pattern matches.' };
+  if (isOnPublisher || (route?.linked === true && !route.suspect)) {
+    return { gets: 'yes', reason: 'The pattern matches.' };
+  }
   if (route === undefined) return subscriptionUnknownTo(publisher);
   return {
     gets: 'maybe',
@@ -133,7 +139,7 @@ function judgeGroup(name: string, id: string, view: NodeView, publisher: NodeVie
   }
   const count = group.members.reduce((sum, { members, usable }) => sum + (usable ? members : 0), 0);
   if (count === 1) return { gets: 'yes', reason: `It is the only member of the group ${name}.` };
-  if (group.winner !== undefined) return judgeChosen(group, id, view);
+  if (group.winner !== undefined) return judgeGroupWithWinner(group, id, view);
   return { gets: 'maybe', reason: `One of the ${count} members of the group ${name} gets it (${group.strategy}).` };
 }
 
@@ -141,14 +147,16 @@ function judgeGroup(name: string, id: string, view: NodeView, publisher: NodeVie
  * Judges a group member if the group's strategy determines which node (`winner`) gets the event. That node then picks
  * one of its own members.
  */
-function judgeChosen({ name, strategy, winner }: ExplainedGroup, id: string, view: NodeView): Verdict {
+function judgeGroupWithWinner({ name, strategy, winner }: ExplainedGroup, id: string, view: NodeView): Verdict {
   const group = `The group ${name} (${strategy})`;
   if (view.node !== winner) return { gets: 'no', reason: `${group} chooses ${winner}.` };
   const members = view.subscriptions.filter((one) => one.group === name);
   const pickedMember = view.groups.find((one) => one.name === name)?.member;
   // The node has reported which member it would pick for an event that it publishes itself. If some members take only
   // local or only remote events, it may pick another one for an event of another node.
-  const isPickCertain = members.every(({ local, broker }) => local && broker);
+  const isPickCertain = members.every(
+    ({ local: takesLocalEvents, broker: takesRemoteEvents }) => takesLocalEvents && takesRemoteEvents,
+  );
   const chosen = members.length === 1 ? id : isPickCertain ? pickedMember : undefined;
   if (chosen === undefined) {
     return { gets: 'maybe', reason: `${group} chooses this node, and one of its ${members.length} members gets it.` };
@@ -164,11 +172,14 @@ function subscriptionUnknownTo({ node }: NodeView): Verdict {
 }
 
 /** Returns the notes that the command `explain` prints, except those that the verdict already implies. */
-function describeLimits({ priority, local, broker }: Match, isLocal: boolean): string {
+function describeOptions(
+  { priority, local: takesLocalEvents, broker: takesRemoteEvents }: Match,
+  isOnPublisher: boolean,
+): string {
   return (
     (priority === 0 ? '' : ` It has the priority ${priority}.`) +
-    (isLocal && !broker ? ' It is not for events of other nodes.' : '') +
-    (!isLocal && !local ? ' It is not for events of its own node.' : '')
+    (isOnPublisher && !takesRemoteEvents ? ' It is not for events of other nodes.' : '') +
+    (!isOnPublisher && !takesLocalEvents ? ' It is not for events of its own node.' : '')
   );
 }
 

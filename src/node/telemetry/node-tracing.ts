@@ -62,7 +62,7 @@ export class NodeTracing implements Tracing {
   mayTrace(topic: string, headers: TracedWork['headers']): boolean {
     const { sdk, feed } = this.#deps;
     if (sdk !== undefined || headers?.[traceTopicHeader] !== undefined || this.#current() !== undefined) return true;
-    return feed?.followers.mayFollow(topic) === true && this.#newTraceLimit.hasCapacity(this.#deps.clock.now());
+    return feed?.followers.mayBeTraced(topic) === true && this.#newTraceLimit.hasCapacity(this.#deps.clock.now());
   }
 
   /**

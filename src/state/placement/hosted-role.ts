@@ -56,7 +56,7 @@ export class HostedRole implements PlacedRole {
   #resolveReady: (() => void) | undefined;
   #definition: RoleDefinition;
   readonly #deps: HostedRoleDeps;
-  readonly #machine: RoleMachine;
+  readonly #roleMachine: RoleMachine;
   readonly #ownRows: OwnRows;
   readonly #changes: SlotChanges;
   readonly #calls: SlotCalls;
@@ -66,7 +66,7 @@ export class HostedRole implements PlacedRole {
   readonly #store: RoleStore | undefined;
   readonly #mode: RoleMode;
   /** Determines whether this node sees a majority of the role's nodes. */
-  readonly #majorityStanding: RoleStanding;
+  readonly #majorityTracker: RoleStanding;
   /**
    * Contents of the slots that a leaving node has dropped from memory, but leaves in its data directory. When it
    * returns, it needs only the changes since then.
@@ -78,7 +78,7 @@ export class HostedRole implements PlacedRole {
    * says whether the operator must be warned. It is not kept per slot, because the node may have lost its slots by
    * then.
    */
-  #hasChanges = false;
+  #hasChangedSinceModeSwitch = false;
   /** When the changes of `writeUnconfirmed` were last flushed. */
   #flushedAt = 0;
   /** Set once `leave` or `erase` was called: the promise of `leave`, and its deadline. */
@@ -87,11 +87,11 @@ export class HostedRole implements PlacedRole {
   #resolveLeft: (() => void) | undefined;
 
   constructor(definition: RoleDefinition, deps: HostedRoleDeps) {
-    const { clock, machine, view, table, logger, state } = deps;
+    const { clock, machine: placementMachine, view: roleView, table, logger, state: stateStore } = deps;
     this.#definition = definition;
     this.#deps = deps;
     this.name = definition.name;
-    this.slots = view.slots;
+    this.slots = roleView.slots;
     this.ready = new Promise((resolve) => {
       this.#resolveReady = resolve;
     });
@@ -102,51 +102,53 @@ export class HostedRole implements PlacedRole {
       deps.count('dropped-changes');
       this.#health.reportDroppedChanges();
     });
-    if (stored && state !== undefined) this.#store = new RoleStore(definition, this.slots, { state, clock, logger });
+    if (stored && stateStore !== undefined) {
+      this.#store = new RoleStore(definition, this.slots, { state: stateStore, clock, logger });
+    }
     const ledgerDeps = () => ({ registry: deps.registry(), clock, logger });
     this.#mode = new RoleMode({
-      view,
+      view: roleView,
       requestsStrict,
       wasStrict: this.#store?.isStrict === true,
       ledgerDeps,
     });
-    this.#majorityStanding = new RoleStanding(this.#store?.members.length ?? 0);
-    view.setStrict(this.isStrict, table);
-    this.#machine = machine.createRole(
+    this.#majorityTracker = new RoleStanding(this.#store?.members.length ?? 0);
+    roleView.setStrict(this.isStrict, table);
+    this.#roleMachine = placementMachine.createRole(
       this.name,
       {
         settings: this.#createSettings(),
         effects: this.#createEffects(),
-        directory: view.directory,
+        directory: roleView.directory,
         ledger: this.#mode.ledger,
       },
       clock.now(),
     );
-    const { context } = this.#machine;
-    context.peers = view.nodes;
+    const { context } = this.#roleMachine;
+    context.peers = roleView.nodes;
     // An *outsider* is a member that is not running the role, but may have newer records of it on its disk. Nodes that
     // were declared lost are ignored.
-    const isOutside = (node: string): boolean =>
-      !(view.nodes.has(node) && machine.view.present.has(node)) && context.ledger?.isLost(node) !== true;
+    const isOutsider = (node: string): boolean =>
+      !(roleView.nodes.has(node) && placementMachine.view.present.has(node)) && context.ledger?.isLost(node) !== true;
     context.outsiders = new RoleOutsiders({
       role: this.name,
       dataDirectories: deps.dataDirectories,
       logger,
-      isOutside,
+      isOutside: isOutsider,
     });
     this.#store?.load(context);
-    machine.roles.set(this.name, this.#machine);
-    this.#phases = new RolePhases(context, view, this.#store?.members ?? [], logger);
+    placementMachine.roles.set(this.name, this.#roleMachine);
+    this.#phases = new RolePhases(context, roleView, this.#store?.members ?? [], logger);
     const row = { slots: this.slots, copies: context.settings.copies, format, strict: this.isStrict };
     this.#ownRows = new OwnRows(
       this.name,
-      { ...row, phase: 'new', stance: this.#createStance('unknown') },
+      { ...row, phase: 'new', stance: this.#createStatus('unknown') },
       { table, clock, slots: context.slots },
     );
     if (definition.methods !== undefined) this.#ownRows.setMethods(definition.methods);
-    this.#changes = new SlotChanges(this.#machine, clock);
+    this.#changes = new SlotChanges(this.#roleMachine, clock);
     const role = (): RoleDefinition => this.#definition;
-    this.#calls = new SlotCalls({ role, machine: this.#machine, changes: this.#changes, clock });
+    this.#calls = new SlotCalls({ role, machine: this.#roleMachine, changes: this.#changes, clock });
   }
 
   get format(): number {
@@ -160,7 +162,7 @@ export class HostedRole implements PlacedRole {
 
   /** False if the role needs a second node to confirm a change, which is to acknowledge it as safely stored. */
   get confirmsAlone(): boolean {
-    return this.#definition.strict !== true && this.#machine.context.settings.confirmAlone;
+    return this.#definition.strict !== true && this.#roleMachine.context.settings.confirmAlone;
   }
 
   /** False while the role is starting or ending on this node. */
@@ -183,7 +185,7 @@ export class HostedRole implements PlacedRole {
   redefine(definition: RoleDefinition): void {
     this.#definition = definition;
     this.#callbacks.role = definition;
-    this.#ownRows.setMode(this.isStrict, this.#createStance(this.#machine.context.standing));
+    this.#ownRows.setMode(this.isStrict, this.#createStatus(this.#roleMachine.context.standing));
     this.nodesChanged();
   }
 
@@ -192,7 +194,7 @@ export class HostedRole implements PlacedRole {
   }
 
   *owned(): Iterable<number> {
-    for (const { index, ownership } of this.#machine.context.slots) if (ownership !== undefined) yield index;
+    for (const { index, ownership } of this.#roleMachine.context.slots) if (ownership !== undefined) yield index;
   }
 
   owns(key: string): boolean {
@@ -201,12 +203,13 @@ export class HostedRole implements PlacedRole {
 
   isServing(slot: number): boolean {
     return (
-      this.#slotState(slot).ownership?.handover === undefined && this.#machine.isServing(slot, this.#deps.clock.now())
+      this.#slotState(slot).ownership?.handover === undefined &&
+      this.#roleMachine.isServing(slot, this.#deps.clock.now())
     );
   }
 
   isBehind(slot: number): boolean {
-    return this.#calls.isBehind(slot);
+    return this.#calls.hasPostponedCalls(slot);
   }
 
   tokenOf(slot: number): number {
@@ -234,8 +237,8 @@ export class HostedRole implements PlacedRole {
   writeSlot(slot: number, changes: readonly KeyChange[]): Promise<WriteReceipt> {
     return new Promise((resolve, reject) => {
       const { ownership } = this.#requireOwned(slot);
-      const waiting = ownership?.waiting.length ?? 0;
-      if (waiting >= this.#machine.context.limits.waitingMax) {
+      const waiting = ownership?.pendingConfirmations.length ?? 0;
+      if (waiting >= this.#roleMachine.context.limits.waitingMax) {
         throw new ClusterError('overloaded', `${waiting} changes of slot ${slot} wait for their confirmation`);
       }
       checkChanges(changes);
@@ -246,11 +249,11 @@ export class HostedRole implements PlacedRole {
         }
       };
       this.#changes.flush(slot);
-      if (changes.length > 0) this.#machine.write(slot, changes, onConfirmed, this.#deps.clock.now());
+      if (changes.length > 0) this.#roleMachine.write(slot, changes, onConfirmed, this.#deps.clock.now());
       // Without changes, wait for the earlier ones. `whenConfirmed` returns true, and does not call back, if they are
       // confirmed already.
-      else if (this.#machine.whenConfirmed(slot, onConfirmed)) {
-        onConfirmed(ownership && countReplicas(this.#machine.context, ownership));
+      else if (this.#roleMachine.whenConfirmed(slot, onConfirmed)) {
+        onConfirmed(ownership && countReplicas(this.#roleMachine.context, ownership));
       }
     });
   }
@@ -260,14 +263,14 @@ export class HostedRole implements PlacedRole {
     checkKey(key);
     checkValue(key, value);
     // An idle node stops its regular ticks. Wake it up, so that a tick flushes the change.
-    this.#machine.context.effects.woken?.();
+    this.#roleMachine.context.effects.woken?.();
     this.#changes.addUnconfirmed(index, { key, value: value === undefined ? undefined : new Uint8Array(value) });
     if (ownership?.handover !== undefined) this.#changes.flush(index);
   }
 
   findRoomFault(slot: number): ClusterError | undefined {
     const { self, view } = this.#deps;
-    const node = this.#store?.isFull === true ? self : findFullFollower(this.#machine.context, view, slot);
+    const node = this.#store?.isFull === true ? self : findFullFollower(this.#roleMachine.context, view, slot);
     return node === undefined ? undefined : createFullError(node);
   }
 
@@ -279,7 +282,7 @@ export class HostedRole implements PlacedRole {
 
   leave(drainMs = 0): Promise<void> {
     if (this.#leaving !== undefined) return this.#leaving.left;
-    this.#machine.context.drainUntil = this.#deps.clock.now() + drainMs;
+    this.#roleMachine.context.drainUntil = this.#deps.clock.now() + drainMs;
     const untilMs = after(this.#deps.clock.now(), Math.max(leaveMsMax, drainMs));
     const left = new Promise<void>((done) => {
       this.#resolveLeft = done;
@@ -287,7 +290,7 @@ export class HostedRole implements PlacedRole {
     this.#leaving = { left, untilMs };
     this.#ownRows.setPhase('leaving');
     this.nodesChanged();
-    this.#endIfLeft();
+    this.#endIfHandedOver();
     return left;
   }
 
@@ -297,31 +300,31 @@ export class HostedRole implements PlacedRole {
     // this name would wait forever for those. If the role has already ended through `leave`, the ledger is closed, so
     // this does nothing and the claims stay.
     this.#mode.ledger?.endClaims();
-    if (this.#deps.machine.roles.get(this.name) === this.#machine) this.end();
+    if (this.#deps.machine.roles.get(this.name) === this.#roleMachine) this.end();
     await this.#deps.erase(async () => this.#store?.erase());
     if (this.#store !== undefined) await this.#deps.state?.stored();
   }
 
   serve(call: ArrivedCall): void {
-    this.#machine.context.effects.woken?.();
+    this.#roleMachine.context.effects.woken?.();
     const slot = this.slotOf(call.key);
-    if (this.#leaving !== undefined) this.#machine.expediteHandover(slot, this.#deps.clock.now());
+    if (this.#leaving !== undefined) this.#roleMachine.expediteHandover(slot, this.#deps.clock.now());
     this.#calls.serve(slot, call);
   }
 
   holdBack(slot: number, calls: number, resume: () => void): boolean {
     if (this.#leaving === undefined) return false;
-    this.#machine.expediteHandover(slot, this.#deps.clock.now());
+    this.#roleMachine.expediteHandover(slot, this.#deps.clock.now());
     return this.#slotState(slot).ownership?.handover?.to !== undefined && this.#calls.holdBack(slot, calls, resume);
   }
 
   /** Recomputes the candidates for ownership and the settings, after a node has joined, left or changed its phase. */
   nodesChanged(): void {
-    const { self, view, hostOf, zoneOf, clock, machine } = this.#deps;
+    const { self, view, hostOf, zoneOf, clock, machine: placementMachine } = this.#deps;
     const candidates: Candidate[] = [];
-    const ownRow = { phase: this.#ownRows.phase, stance: this.#createStance('unknown') };
+    const ownRow = { phase: this.#ownRows.phase, stance: this.#createStatus('unknown') };
     for (const [name, { phase, stance }] of [[self, ownRow] as const, ...view.nodes]) {
-      const isPresent = name === self || machine.view.present.has(name);
+      const isPresent = name === self || placementMachine.view.present.has(name);
       if (!isPresent || phase === 'leaving') continue;
       candidates.push({
         name,
@@ -333,16 +336,16 @@ export class HostedRole implements PlacedRole {
     }
     // Store which nodes to wait for after a restart. This call only adds nodes: with the phase `new`, absent ones are
     // not forgotten, and the format 1 leaves the stored record format as it is. `tick` updates both.
-    this.#store?.setMetadata(this.#phases.members('new'), 1);
-    this.#machine.context.settings = this.#createSettings();
-    this.#machine.context.isMixed = this.#mode.isMixed;
-    this.#machine.setCandidates(candidates, clock.now());
+    this.#store?.setMetadata(this.#phases.updateKnownPeers('new'), 1);
+    this.#roleMachine.context.settings = this.#createSettings();
+    this.#roleMachine.context.hasMixedModes = this.#mode.isMixed;
+    this.#roleMachine.setCandidates(candidates, clock.now());
   }
 
   tick(now: MonotonicMs): void {
     this.#checkMode(now);
     this.#checkDisk(now);
-    const phase = this.#phases.next(this.#ownRows.phase, this.#checkDegraded(now), now);
+    const phase = this.#phases.nextPhase(this.#ownRows.phase, this.#checkDegraded(now), now);
     if (phase !== this.#ownRows.phase) {
       this.#ownRows.setPhase(phase);
       this.nodesChanged();
@@ -350,19 +353,19 @@ export class HostedRole implements PlacedRole {
     if (now - this.#flushedAt >= unconfirmedFlushMs) {
       this.#flushedAt = now;
       this.#changes.flushUnconfirmed();
-      this.#health.check(this.#machine.context);
-      this.#health.checkVersions([...this.#deps.view.mismatched.keys()], [...(this.#mode.ledger?.unreadable ?? [])]);
+      this.#health.check(this.#roleMachine.context);
+      this.#health.checkDefinitions([...this.#deps.view.mismatched.keys()], [...(this.#mode.ledger?.unreadable ?? [])]);
       // Store the role's nodes and the record format. The stored format never decreases, so 1 leaves it as it is until
       // this node has settled.
-      this.#store?.setMetadata(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
+      this.#store?.setMetadata(this.#phases.updateKnownPeers(phase), phase === 'settled' ? this.format : 1);
     }
     if (this.#resolveReady !== undefined && this.#phases.isReady) this.#markReady();
-    this.#calls.checkAll();
-    this.#endIfLeft();
+    this.#calls.tick();
+    this.#endIfHandedOver();
   }
 
   info(): RoleInfo {
-    const { context } = this.#machine;
+    const { context } = this.#roleMachine;
     const { isLossless = false } = this.#definition;
     const effective = { copies: context.settings.copies, strict: this.isStrict, isLossless };
     const zone = context.ranking.onlyZone;
@@ -377,7 +380,7 @@ export class HostedRole implements PlacedRole {
   }
 
   countSlots(): SlotCounts {
-    return countSlots(this.name, this.#machine.context);
+    return countSlots(this.name, this.#roleMachine.context);
   }
 
   /** The follower that has all confirmed changes of a slot which this node owns. */
@@ -387,7 +390,7 @@ export class HostedRole implements PlacedRole {
   }
 
   rankedFor(slot: number): readonly string[] {
-    const order = this.#machine.context.ranking.orderOf(slot);
+    const order = this.#roleMachine.context.ranking.orderOf(slot);
     return order.filter(({ isCopyOnly }) => isCopyOnly !== true).map(({ name }) => name);
   }
 
@@ -396,16 +399,16 @@ export class HostedRole implements PlacedRole {
    * unconfirmed changes fail.
    */
   end(): void {
-    const { machine, ended } = this.#deps;
-    machine.roles.delete(this.name);
+    const { machine: placementMachine, ended } = this.#deps;
+    placementMachine.roles.delete(this.name);
     this.#ownRows.remove();
     ended();
-    for (const state of this.#machine.context.slots) {
+    for (const state of this.#roleMachine.context.slots) {
       // Fail the unconfirmed changes that were carried over from an earlier period of ownership.
-      state.failCarried();
+      state.failCarriedOverChanges();
       state.takeover = undefined;
       if (state.ownership === undefined) continue;
-      const { waiting } = state.ownership;
+      const { pendingConfirmations: waiting } = state.ownership;
       state.ownership = undefined;
       this.#callbacks.released(state.index, 'lost');
       for (const { done } of waiting) done(undefined);
@@ -424,13 +427,13 @@ export class HostedRole implements PlacedRole {
    */
   #checkDegraded(now: MonotonicMs): boolean {
     const { self, degraded } = this.#deps;
-    const { ranking } = this.#machine.context;
+    const { ranking } = this.#roleMachine.context;
     if (this.isStrict) degraded.check();
     const avoided = this.isStrict ? degraded.findAvoided(() => ranking.orderOf(0).map(({ name }) => name)) : [];
     // Changes normally stop waiting for a degraded replica. A cluster of five or more nodes must survive two failures,
     // though, and the role may run on only three of them, so that no node could replace that replica. There, changes
     // keep waiting for it.
-    this.#machine.setDegradedNodes(avoided.length > 0 && degraded.isLargeCluster ? [] : avoided, now);
+    this.#roleMachine.setDegradedNodes(avoided.length > 0 && degraded.isLargeCluster ? [] : avoided, now);
     return avoided.includes(self);
   }
 
@@ -440,12 +443,12 @@ export class HostedRole implements PlacedRole {
     this.#ownRows.setFailing(isFailing);
     // A store that only waits for free space does not count as a failing disk.
     this.#health.setDiskFailing(isFailing && !this.#store.isHeld);
-    const phase = this.#phases.nextByDisk(this.#ownRows.phase, isFailing, now);
+    const phase = this.#phases.nextPhaseByDiskHealth(this.#ownRows.phase, isFailing, now);
     if (phase === this.#ownRows.phase) return;
     this.#ownRows.setPhase(phase);
     // While the disk is failing, release all slots immediately, because a handover would wait for the disk forever.
-    if (phase === 'leaving') this.#machine.standBy(now);
-    else this.#machine.context.isStandingBy = false;
+    if (phase === 'leaving') this.#roleMachine.standBy(now);
+    else this.#roleMachine.context.isStandingBy = false;
     this.nodesChanged();
   }
 
@@ -457,33 +460,35 @@ export class HostedRole implements PlacedRole {
   /** Switches between strict and not strict when the role's nodes agree on that, and publishes this node's status. */
   #checkMode(now: MonotonicMs): void {
     const { view, table } = this.#deps;
-    const { context } = this.#machine;
+    const { context } = this.#roleMachine;
     const mode = this.#mode;
-    const isChanged = mode.tick(this.#leaving === undefined && this.#phases.areAllPresent, now);
-    if (isChanged) {
-      if (this.#hasChanges && context.ledger === undefined && mode.isOverruled) this.#health.reportOverruledChanges();
-      this.#hasChanges = false;
+    const hasModeChanged = mode.tick(this.#leaving === undefined && this.#phases.areAllPresent, now);
+    if (hasModeChanged) {
+      if (this.#hasChangedSinceModeSwitch && context.ledger === undefined && mode.isOverruled) {
+        this.#health.reportOverruledChanges();
+      }
+      this.#hasChangedSinceModeSwitch = false;
       context.ledger = mode.ledger;
       view.setStrict(this.isStrict, table);
-      this.#machine.modeChanged(now);
+      this.#roleMachine.modeChanged(now);
       this.nodesChanged();
     }
-    // Store the role as strict only once that is final (`isFirm`), which is when the registry has listed replicas for a
+    // Store the role as strict only once that is final (`hasListedReplicas`), which is when the registry has listed replicas for a
     // slot. Until then, the role can still leave strict mode without the registry.
-    if (this.#store !== undefined) this.#store.isStrict = mode.isFirm;
-    context.standing = this.#majorityStanding.update(view.nodes, context.mayOwn, now);
-    this.#ownRows.setMode(this.isStrict, this.#createStance(context.standing));
+    if (this.#store !== undefined) this.#store.isStrict = mode.hasListedReplicas;
+    context.standing = this.#majorityTracker.update(view.nodes, context.mayOwn, now);
+    this.#ownRows.setMode(this.isStrict, this.#createStatus(context.standing));
   }
 
   /**
    * The status that this node publishes in its row: whether it requests strict mode, whether its store is full, and its
    * `standing`, which says whether it sees a majority of the role's nodes.
    */
-  #createStance(standing: RoleStance['standing']): RoleStance {
+  #createStatus(standing: RoleStance['standing']): RoleStance {
     const { strict = false, isCopyOnly } = this.#definition;
     const isFull = this.#store?.isFull === true;
     const flags = { ...(isCopyOnly && { isCopyOnly }), ...(isFull && { isFull }) };
-    return { wantsStrict: strict, isFirm: this.#mode.isFirm, standing, ...flags };
+    return { wantsStrict: strict, isFirm: this.#mode.hasListedReplicas, standing, ...flags };
   }
 
   #createSettings(): RoleSettings {
@@ -500,10 +505,11 @@ export class HostedRole implements PlacedRole {
   }
 
   #createEffects(): Parameters<PlacementMachine['createRole']>[1]['effects'] {
-    const { clock, count, machine, slotAcquired } = this.#deps;
+    const { clock, count, machine: placementMachine, slotAcquired } = this.#deps;
     return {
       // The state machine has interrupted long work. Continue it after other events have had their turn.
-      paused: () => void clock.setTimer(after(clock.now(), 0.5), () => machine.proceed(this.name, clock.now())),
+      paused: () =>
+        void clock.setTimer(after(clock.now(), 0.5), () => placementMachine.proceed(this.name, clock.now())),
       isRunning: (slot) => this.#calls.isRunning(slot),
       loaded: (slot) => {
         this.#ownRows.slotChanged(slot);
@@ -521,7 +527,7 @@ export class HostedRole implements PlacedRole {
       flush: (slot) => this.#calls.flush(slot),
       resume: (slot) => this.#calls.resume(slot),
       changed: (slot, key) => {
-        this.#hasChanges ||= slot.ownership !== undefined;
+        this.#hasChangedSinceModeSwitch ||= slot.ownership !== undefined;
         this.#store?.changed(slot, key);
       },
       replaced: (slot, old) => {
@@ -533,7 +539,7 @@ export class HostedRole implements PlacedRole {
         else this.#store?.replaced(slot, onDisk);
       },
       whenStored: (run) => (this.#store === undefined ? run() : this.#store.whenStored(run)),
-      gaveUp: (nodes) => this.#health.gaveUp(nodes),
+      continuedWithoutReplicas: (nodes) => this.#health.reportLostReplicas(nodes),
       count: (event) => {
         if (event === 'no-holder') this.#health.noteUnavailableSlot();
         count(event);
@@ -542,7 +548,7 @@ export class HostedRole implements PlacedRole {
   }
 
   #slotState(slot: number): SlotState {
-    const state = this.#machine.context.slots[slot];
+    const state = this.#roleMachine.context.slots[slot];
     if (state !== undefined) return state;
     throw new ClusterError('not-found', `role ${this.name} has ${this.slots} slots, and no slot ${slot}`);
   }
@@ -557,12 +563,12 @@ export class HostedRole implements PlacedRole {
   }
 
   /** Ends the role once a leaving node has handed over all slots and stored everything, or at the deadline. */
-  #endIfLeft(): void {
+  #endIfHandedOver(): void {
     if (this.#leaving === undefined) return;
     // If too few other nodes are left to take the slots, the records stay here, and need not be handed over.
-    const { slots, isClosing } = this.#machine.context;
+    const { slots, isClosing: hasNoSuccessors } = this.#roleMachine.context;
     const hasHandedOverAll = slots.every(
-      ({ ownership, contents }) => ownership === undefined && (isClosing || contents.isEmpty),
+      ({ ownership, contents }) => ownership === undefined && (hasNoSuccessors || contents.isEmpty),
     );
     if (!hasHandedOverAll || this.#store?.isIdle === false) {
       if (this.#deps.clock.now() < this.#leaving.untilMs) return;
@@ -571,13 +577,13 @@ export class HostedRole implements PlacedRole {
         'start this node again with its data directory, and stop no other until scalebus_placement_incomplete is 0';
       this.#deps.logger.warn(message, { role: this.name });
     }
-    if (isClosing) this.#reportAbandoned();
+    if (hasNoSuccessors) this.#reportAbandoned();
     this.end();
   }
 
   #reportAbandoned(): void {
     if (this.#definition.abandoned === undefined) return;
-    const records = this.#machine.context.slots.reduce((sum, slot) => sum + [...recordsOf(slot)].length, 0);
+    const records = this.#roleMachine.context.slots.reduce((sum, slot) => sum + [...recordsOf(slot)].length, 0);
     if (records > 0) this.#definition.abandoned(records);
   }
 }

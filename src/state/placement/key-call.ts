@@ -71,7 +71,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   readonly request: KeyCallRequest;
   readonly deadlineAt: MonotonicMs;
   /** The number by which the owner recognizes a repeatable call when it is resent; 0 for other calls. */
-  readonly number: number;
+  readonly repeatNumber: number;
   /** The position of this call among all calls of this node. Its queue resends waiting calls in this order. */
   readonly sequence: number;
   /** The queue of the calls to this key. A call that is not ordered has a queue of its own. */
@@ -103,10 +103,10 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     | { readonly owner: string | undefined; readonly error: ClusterError; readonly method: string }
     | undefined = undefined;
 
-  constructor(context: KeyCallContext, request: KeyCallRequest, number: number, queue: CallQueue) {
+  constructor(context: KeyCallContext, request: KeyCallRequest, repeatNumber: number, queue: CallQueue) {
     this.#context = context;
     this.request = request;
-    this.number = number;
+    this.repeatNumber = repeatNumber;
     this.queue = queue;
     this.sequence = context.nextSequence();
     this.#timeoutMs = request.timeoutMs ?? timeoutMsDefault;
@@ -126,7 +126,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   get id(): CallId | undefined {
-    return callId(this.#context.self, this.number, this.#context.oldestOpen);
+    return callId(this.#context.self, this.repeatNumber, this.#context.oldestOpen);
   }
 
   begin(): Promise<Uint8Array> {
@@ -142,7 +142,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   attempt(hint: string | undefined): void {
     const { request, queue } = this;
     const target = this.#context.findTarget(queue, hint);
-    if (target.kind === 'no-role' && !this.#hadLostAttempt && !this.#isInUpdateGrace) {
+    if (target.kind === 'no-role' && !this.#hadLostAttempt && !this.#mayAnnouncementBePending) {
       this.#rejectWith(new ClusterError('not-found', `no node has the role ${request.role}`, { ran: false }));
       return;
     }
@@ -167,7 +167,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
       this.#rejectWith(new ClusterError('stopped', `node ${this.from} was stopped`, ran));
       return;
     }
-    const missingMethodNote = this.#explainMissing();
+    const missingMethodNote = this.#describeMissingMethod();
     // If no node has the method any more, report the owner's original error instead of a timeout.
     if (this.#missingMethod !== undefined && missingMethodNote === '' && !this.#mayHaveRun && !this.#hadLostAttempt) {
       this.#rejectWith(this.#missingMethod.error);
@@ -207,8 +207,8 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     this.queue.hint = owner;
     this.#returnToQueue();
     const { clock } = this.#context;
-    if (this.#redirects < redirectsMax) this.#resumeQueue();
-    else if (this.#redirects < 4 * redirectsMax) {
+    if (this.#redirects < redirectsBeforeBackoff) this.#resumeQueue();
+    else if (this.#redirects < 4 * redirectsBeforeBackoff) {
       clock.setTimer(after(clock.now(), this.#redirects), () => this.queue.resume());
     }
   }
@@ -217,7 +217,7 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     if (this.isOver) return;
     this.#stream = undefined;
     // After a lost link the call may have run, so only a repeatable one is resent.
-    const shouldResend = error.code === 'link-lost' && this.number > 0;
+    const shouldResend = error.code === 'link-lost' && this.repeatNumber > 0;
     this.#hadLostAttempt ||= shouldResend;
     if (shouldResend || isRefusal(error, ran) || this.#shouldWaitForMethod(error)) this.#returnToQueue();
     else this.#rejectWith(error);
@@ -257,15 +257,15 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   /**
-   * True during the first `updateWaitMs` of the call. Another node may have just started with the role or the method,
+   * True during the first `announcementWaitMs` of the call. Another node may have just started with the role or the method,
    * and its announcement may not have arrived here yet. So the call waits instead of failing with `not-found`.
    */
-  get #isInUpdateGrace(): boolean {
-    return this.deadlineAt - this.#context.clock.now() >= this.#timeoutMs - updateWaitMs;
+  get #mayAnnouncementBePending(): boolean {
+    return this.deadlineAt - this.#context.clock.now() >= this.#timeoutMs - announcementWaitMs;
   }
 
   /** The end of the timeout message if an owner did not have the method and another node has it; otherwise empty. */
-  #explainMissing(): string {
+  #describeMissingMethod(): string {
     if (this.#missingMethod === undefined) return '';
     const { owner, method } = this.#missingMethod;
     const node = this.#context.findNodeWith(this.request.role, method);
@@ -279,7 +279,9 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   #shouldWaitForMethod(error: ClusterError): boolean {
     const method = findMissingMethod(error);
     if (method === undefined) return false;
-    if (!this.#isInUpdateGrace && this.#context.findNodeWith(this.request.role, method) === undefined) return false;
+    if (!this.#mayAnnouncementBePending && this.#context.findNodeWith(this.request.role, method) === undefined) {
+      return false;
+    }
     this.#missingMethod = { owner: this.#sentTo, error, method };
     if (this.request.ordered === true && !this.queue.isParked) this.#park();
     return true;
@@ -291,20 +293,20 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
     if (queue.hasWaiting) return false;
     // Near the deadline, do not retry the owner that lacked the method. If its refusal arrived after the deadline, the
     // timeout error could not tell the caller that the call never ran.
-    if (owner === this.#missingMethod?.owner && this.#remainingMs < updateWaitMs) return false;
+    if (owner === this.#missingMethod?.owner && this.#remainingMs < announcementWaitMs) return false;
     // Join the calls in flight only on the same route, because a call on another route could arrive first. The owner
     // stores the response of each repeatable call, so only `repeatableMax` of those may be in flight.
-    return queue.sent === 0 || (queue.route === route && (this.number === 0 || queue.sent < repeatableMax));
+    return queue.sent === 0 || (queue.route === route && (this.repeatNumber === 0 || queue.sent < repeatableMax));
   }
 
   #send(link: Link, owner: string): void {
-    const { request, queue, number } = this;
+    const { request, queue, repeatNumber } = this;
     const metadata = writeCallHead({
       role: request.role,
       key: request.key,
       remainingMs: this.#remainingMs,
-      number,
-      oldestOpen: number === 0 ? 0 : this.#context.oldestOpen,
+      number: repeatNumber,
+      oldestOpen: repeatNumber === 0 ? 0 : this.#context.oldestOpen,
       series: queue.series,
       follows: queue.sent > 1,
       relay: owner === link.peer.name ? undefined : { owner, caller: this.#context.self },
@@ -378,9 +380,9 @@ const timeoutMsDefault = 10_000;
  * millisecond per redirect. From four times as many on, it waits until `KeyCaller` retries all waiting calls, which
  * happens periodically and when the owners change.
  */
-const redirectsMax = 3;
+const redirectsBeforeBackoff = 3;
 /** How long a call waits for another node to announce that it has the role or the method. */
-const updateWaitMs = 1000;
+const announcementWaitMs = 1000;
 /** Max repeatable calls to one key that are in flight together. */
 const repeatableMax = 256;
 

@@ -66,8 +66,8 @@ export class KeyCaller implements KeyCallContext {
   }
 
   call(request: KeyCallRequest): Promise<Uint8Array> {
-    const number = request.repeat === true ? (this.#lastNumber += 1) : 0;
-    if (number > 0) this.#repeatable.add(number);
+    const repeatNumber = request.repeat === true ? (this.#lastNumber += 1) : 0;
+    if (repeatNumber > 0) this.#repeatable.add(repeatNumber);
     const { role, key } = request;
     const hash = keyToSlot(key, slotsMax);
     const queue =
@@ -75,7 +75,7 @@ export class KeyCaller implements KeyCallContext {
         ? (this.#queues ??= new CallQueues()).queueOf(role, key, hash)
         : new CallQueue(role, key, hash);
     queue.open += 1;
-    const call = new KeyCall(this, request, number, queue);
+    const call = new KeyCall(this, request, repeatNumber, queue);
     this.#deadlines.set(call, call.deadlineAt);
     return call.begin();
   }
@@ -94,7 +94,7 @@ export class KeyCaller implements KeyCallContext {
   }
 
   /** Retries the waiting calls of a role at the end of the turn, because its owners may be known now. */
-  check(role: string): void {
+  scheduleRetry(role: string): void {
     if (!this.#waitingByRole.has(role) || this.#retryScheduled.has(role)) return;
     this.#retryScheduled.add(role);
     this.clock.afterTurn(() => {
@@ -104,7 +104,7 @@ export class KeyCaller implements KeyCallContext {
   }
 
   /** Retries all waiting calls. Called at each tick. */
-  checkAll(): void {
+  retryAll(): void {
     for (const [node, since] of this.#unlinkedSince) {
       const isObsolete = this.#deps.links.findLink(node) !== undefined || this.clock.now() - since > unlinkedMsMax;
       if (isObsolete) this.#unlinkedSince.delete(node);
@@ -160,12 +160,12 @@ export class KeyCaller implements KeyCallContext {
   }
 
   ended(call: KeyCall): void {
-    const { request, queue, number } = call;
+    const { request, queue, repeatNumber } = call;
     this.#deadlines.cancel(call);
     queue.open -= 1;
     if (queue.open === 0 && request.ordered === true) this.#queues?.remove(queue);
-    if (number > 0) {
-      this.#repeatable.delete(number);
+    if (repeatNumber > 0) {
+      this.#repeatable.delete(repeatNumber);
       while (this.oldestOpen <= this.#lastNumber && !this.#repeatable.has(this.oldestOpen)) this.oldestOpen += 1;
     }
     const draining = this.#draining;

@@ -28,7 +28,7 @@ import { acceptCall, type ArrivingCallsDeps } from './arriving-calls.js';
 import { checkKey, checkRole } from './check-role.js';
 import { KeyCaller } from './key-caller.js';
 import { PeerChannels } from './peer-channels.js';
-import { nodeRow, nodeRowValue } from '../../host/placement-node-row.js';
+import { nodeRowKey, nodeRowValue } from '../../host/placement-node-row.js';
 import { readRoleKey } from './placement-rows.js';
 import { PresentNodes } from './present-nodes.js';
 import { HostedRole } from './hosted-role.js';
@@ -49,13 +49,13 @@ export interface NodePlacementDeps {
   readonly exposeStacks: boolean;
   readonly transferBytesPerSecond: number;
   /** Raises health warnings. */
-  readonly concerns: Pick<NodeHealth, 'raise'>;
+  readonly health: Pick<NodeHealth, 'raise'>;
   readonly degraded: DegradedNodes;
   readonly startup: Pick<Startup, 'add'>;
   /** The state store; `undefined` on a node without a data directory. */
   readonly state: StateStore | undefined;
   /** Holds the records of removed roles for a while, so that they can be restored. */
-  readonly spared?: RetainedRecords | undefined;
+  readonly retainedRecords?: RetainedRecords | undefined;
   readonly dataDirectories: MemberDataDirectories;
   readonly zoneOf: ZoneOf;
   /** The option `copies` of the node. */
@@ -100,7 +100,7 @@ export class NodePlacement implements Placement {
    * process.
    */
   #idleDelayMs = 0;
-  readonly #errorLog: WarningLog;
+  readonly #warningLog: WarningLog;
   readonly #capacity: StoreCapacity;
   /** The promise of `stop`, once that was called. */
   #stopping: Promise<void> | undefined;
@@ -110,8 +110,8 @@ export class NodePlacement implements Placement {
   constructor(deps: NodePlacementDeps) {
     const { links, membership, table, clock, exposeStacks } = deps;
     this.#deps = deps;
-    this.#errorLog = new WarningLog(deps.clock, deps.logger);
-    this.#capacity = new StoreCapacity(deps.state, deps.concerns, this.#errorLog);
+    this.#warningLog = new WarningLog(deps.clock, deps.logger);
+    this.#capacity = new StoreCapacity(deps.state, deps.health, this.#warningLog);
     this.#self = links.self.name;
     this.#tickedAt = clock.now();
     this.#ticker = new Ticker(clock, {
@@ -225,13 +225,13 @@ export class NodePlacement implements Placement {
       const message = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
       throw new ClusterError('invalid-options', message);
     }
-    const { table, clock, logger, state, registry, concerns, copies, dataDirectories, degraded } = this.#deps;
-    this.#deps.spared?.prepare(name);
+    const { table, clock, logger, state, registry, health, copies, dataDirectories, degraded } = this.#deps;
+    this.#deps.retainedRecords?.prepare(name);
     const hosted = new HostedRole(role, {
       self: this.#self,
       clock,
       logger,
-      concerns,
+      concerns: health,
       degraded,
       table,
       view,
@@ -246,11 +246,11 @@ export class NodePlacement implements Placement {
         this.#count(event);
         this.#warn(name, event);
       },
-      slotAcquired: () => this.#caller.check(name),
+      slotAcquired: () => this.#caller.scheduleRetry(name),
       ended: () => void this.#hostedRoles.delete(name),
       erase: (run) => {
         this.#views.delete(name);
-        if (this.#deps.spared?.retainRole(name) === true) return Promise.resolve();
+        if (this.#deps.retainedRecords?.retainRole(name) === true) return Promise.resolve();
         this.#erasing.add(name);
         return run().finally(() => this.#erasing.delete(name));
       },
@@ -258,7 +258,7 @@ export class NodePlacement implements Placement {
     if (this.#hostedRoles.size === 0) this.#present.joined(clock.now());
     this.#machine.view.isReady = this.#present.isReady(clock.now());
     this.#hostedRoles.set(name, hosted);
-    table.set(nodeRow, nodeRowValue(true));
+    table.set(nodeRowKey, nodeRowValue(true));
     hosted.nodesChanged();
     // A role that needs a second node or the registry must not keep the first node of a cluster from becoming ready.
     if (hosted.confirmsAlone && role.delaysStartup !== false) {
@@ -311,7 +311,7 @@ export class NodePlacement implements Placement {
   async #stop(): Promise<void> {
     const { table, clock } = this.#deps;
     await Promise.all(Array.from(this.#hostedRoles.values(), (hosted) => hosted.leave()));
-    table.set(nodeRow, nodeRowValue(false));
+    table.set(nodeRowKey, nodeRowValue(false));
     // Calls keep arriving until the other nodes know that this node owns nothing, so wait until they have received its
     // rows.
     await waitFor(clock, leaseMs, (done) => table.whenHeld(table.revision, done));
@@ -338,19 +338,19 @@ export class NodePlacement implements Placement {
     this.#machine.tick(now);
     for (const hosted of this.#hostedRoles.values()) hosted.tick(now);
     this.#capacity.check();
-    this.#caller.checkAll();
+    this.#caller.retryAll();
   }
 
   /** Returns how long the next tick may be delayed because nothing is going on; `undefined` if it may not. */
   #computeIdleDelay(): number | undefined {
     for (const hosted of this.#hostedRoles.values()) if (!hosted.isSteady) return undefined;
-    const idleDelayMs = this.#machine.rest(this.#deps.clock.now());
+    const idleDelayMs = this.#machine.tryIdle(this.#deps.clock.now());
     this.#idleDelayMs = idleDelayMs ?? 0;
     return idleDelayMs;
   }
 
   /** Handles a batch of messages from a node. Returns false if it is malformed. */
-  #receive(from: NodeId, item: ByteReader): boolean {
+  #receive(from: NodeId, batch: ByteReader): boolean {
     const now = this.#deps.clock.now();
     const epoch = this.#present.epochOf(from.name);
     // An epoch identifies one run of a node. Drop the messages of another run of the sender than the one known here;
@@ -358,7 +358,7 @@ export class NodePlacement implements Placement {
     const isCurrentEpoch = epoch === from.epoch;
     let lastRole = '';
     let isMismatched = false;
-    return readItem(item, {
+    return readItem(batch, {
       node: (message) => {
         if (isCurrentEpoch) this.#machine.receiveNode(from.name, message, now);
       },
@@ -401,7 +401,7 @@ export class NodePlacement implements Placement {
       this.#refresh();
       return;
     }
-    if (change.key === nodeRow) {
+    if (change.key === nodeRowKey) {
       this.#refresh();
       return;
     }
@@ -417,7 +417,7 @@ export class NodePlacement implements Placement {
       if (value === undefined) this.#machine.roles.get(key.role)?.nodeGone(node.name, this.#deps.clock.now());
       this.#hostedRoles.get(key.role)?.nodesChanged();
     } else view.setOwned(node.name, key.part, value);
-    this.#caller.check(key.role);
+    this.#caller.scheduleRetry(key.role);
   }
 
   /** The nodes and slot owners of a role, loaded from the table on first use; `undefined` if no node has the role. */
@@ -447,7 +447,7 @@ export class NodePlacement implements Placement {
    */
   #warn(role: string, event: string): void {
     const message = warnings[event];
-    if (message !== undefined) this.#errorLog.warn(message, role, { role });
+    if (message !== undefined) this.#warningLog.warn(message, role, { role });
   }
 
   #count(event: string): void {

@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/ids.js';
 import type { Links } from '../../cluster/link/api.js';
 import type { Membership } from '../../cluster/membership/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
-import { nodeRow, placementCapability, takesPart } from '../../host/placement-node-row.js';
+import { nodeRowKey, placementCapability, takesPart } from '../../host/placement-node-row.js';
 
 export interface PresentNodesDeps {
   readonly membership: Membership;
@@ -57,7 +57,7 @@ export class PresentNodes {
     // Start with all other members. `isReady` removes those whose participation is known.
     this.#undeterminedMembers = this.#listOtherMembers();
     for (const member of this.#undeterminedMembers) {
-      const row = table.rowsOf(member).get(nodeRow);
+      const row = table.rowsOf(member).get(nodeRowKey);
       if (takesPart(row)) currentEpochs.set(member.name, member.epoch);
       else if (row !== undefined && this.#epochs.get(member.name) === member.epoch) stopped.push(member.name);
     }
@@ -117,7 +117,7 @@ export class PresentNodes {
 
   #isParticipationKnown(member: NodeId): boolean {
     const { table, links } = this.#deps;
-    if (table.rowsOf(member).has(nodeRow) || this.#withoutPlacement.get(member.name) === member.epoch) return true;
+    if (table.rowsOf(member).has(nodeRowKey) || this.#withoutPlacement.get(member.name) === member.epoch) return true;
     const peer = links.findLink(member.name)?.peer;
     if (peer?.epoch !== member.epoch || peer.capabilities.has(placementCapability)) return false;
     this.#withoutPlacement.set(member.name, member.epoch);

@@ -97,20 +97,20 @@ export class RegistryLedger implements StrictLedger {
   }
 
   /** True if the role may have records from a time when it was not strict. */
-  get followsPlain(): boolean {
+  get mayHaveNonStrictRecords(): boolean {
     return this.#wasNonStrict || this.#endedRevision > 0;
   }
 
   /** True if the registry lists replicas for the slot, or its claim was deleted. */
   knows(slot: number): boolean {
-    return (this.entryOf(slot)?.holders.length ?? 0) > 0 || this.#deleted.has(this.#slotPath(slot));
+    return (this.claimOf(slot)?.holders.length ?? 0) > 0 || this.#deleted.has(this.#slotPath(slot));
   }
 
   isLost(node: string): boolean {
     return this.#lostEverywhere.has(node) || this.#lost.includes(node);
   }
 
-  entryOf(slot: number): LedgerEntry | undefined {
+  claimOf(slot: number): LedgerEntry | undefined {
     return this.#entries.get(this.#slotPath(slot));
   }
 
@@ -262,7 +262,7 @@ export class RegistryLedger implements StrictLedger {
    */
   async #commitParts(batch: readonly ClaimWrite[]): Promise<void> {
     const isSuperseded = ({ slot, ifRevision }: ClaimWrite): boolean =>
-      (this.entryOf(slot)?.revision ?? 0) > ifRevision;
+      (this.claimOf(slot)?.revision ?? 0) > ifRevision;
     const remaining = batch.filter((write) => !isSuperseded(write));
     this.#finish(batch.filter(isSuperseded), undefined);
     // If superseded writes explain the conflict, retry the others as one batch. Otherwise split the batch in half.

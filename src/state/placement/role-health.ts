@@ -49,7 +49,7 @@ export class RoleHealth {
   /**
    * Reports that a strict slot continues without replicas that are declared lost, and that may have had more changes.
    */
-  gaveUp(nodes: readonly string[]): void {
+  reportLostReplicas(nodes: readonly string[]): void {
     this.#health.raise({
       kind: 'lost',
       subject: `last changes of ${this.#role}`,
@@ -65,8 +65,8 @@ export class RoleHealth {
     // If the registry (`ledger`) knows a slot, the slot waits for the replicas that its last takeover missed, or else
     // for all replicas that the registry lists. Otherwise any absent node may have its records, as may the outsiders
     // that have reported newer changes.
-    const nodes = unowned.flatMap(({ index, awaited }) =>
-      ledger.knows(index) ? (awaited ?? ledger.entryOf(index)?.holders ?? []) : [...absent, ...outsidersAhead],
+    const nodes = unowned.flatMap(({ index, awaitedReplicas }) =>
+      ledger.knows(index) ? (awaitedReplicas ?? ledger.claimOf(index)?.holders ?? []) : [...absent, ...outsidersAhead],
     );
     return { slots: unowned.length, nodes: [...new Set(nodes)].filter((node) => !ledger.isLost(node)).toSorted() };
   }
@@ -78,7 +78,7 @@ export class RoleHealth {
     this.#hasUnavailableSlots = slots > 0;
     this.#aloneSince = ranking.hasOther(self) ? undefined : (this.#aloneSince ?? now);
     const isAlone = now - (this.#aloneSince ?? now) > aloneMs;
-    this.#setOneDisk(isAlone && settings.confirmAlone && settings.needsTwoHosts === true);
+    this.#setSingleDiskWarning(isAlone && settings.confirmAlone && settings.needsTwoHosts === true);
     // Forget the outsiders with newer changes once no slot is waiting, or once they have joined the role.
     for (const node of outsidersAhead) if (slots === 0 || context.peers.has(node)) outsidersAhead.delete(node);
     if (slots > 0) this.#raiseWaiting(context, { slots, nodes });
@@ -125,7 +125,7 @@ export class RoleHealth {
    * Warns about nodes that define the role differently (`RoleView.mismatched`), and about registry keys of the role
    * that this release cannot decode. Called regularly.
    */
-  checkVersions(mismatched: readonly string[], [unreadable]: readonly string[]): void {
+  checkDefinitions(mismatched: readonly string[], [firstUnreadablePath]: readonly string[]): void {
     const raise = (message: string, remedy: string): void => {
       this.#clearDefinitionWarning = this.#health.raise({
         kind: 'stopped',
@@ -139,9 +139,9 @@ export class RoleHealth {
         `Node ${mismatched.join(' and ')} defines other \`slots\` or \`strict\` than this node, so keys cannot move between them.`,
         'Stop the nodes with the wrong definition.',
       );
-    } else if (unreadable !== undefined) {
+    } else if (firstUnreadablePath !== undefined) {
       raise(
-        `This node cannot read ${unreadable} in the registry, so it cannot serve the keys of that slot.`,
+        `This node cannot read ${firstUnreadablePath} in the registry, so it cannot serve the keys of that slot.`,
         'Update this node if a later release has written it. Otherwise restore its value.',
       );
     } else this.#clearDefinitionWarning?.();
@@ -156,7 +156,7 @@ export class RoleHealth {
   }
 
   /** Warns while the role confirms changes with a single disk, because the option `copies` promises two. */
-  #setOneDisk(hasOneDisk: boolean): void {
+  #setSingleDiskWarning(hasOneDisk: boolean): void {
     if (hasOneDisk) {
       this.#clearSingleDiskWarning ??= this.#health.raise({
         kind: 'at-risk',
@@ -172,30 +172,30 @@ export class RoleHealth {
 
   #raiseWaiting(context: RoleContext, { slots, nodes }: RoleInfo['waiting']): void {
     const newerOutsiders = nodes.filter((node) => context.outsidersAhead.has(node));
-    const awaited = nodes.filter((node) => context.slots.some((slot) => slot.awaited?.includes(node) === true));
+    const awaited = nodes.filter((node) => context.slots.some((slot) => slot.awaitedReplicas?.includes(node) === true));
     if (newerOutsiders.length > 0) {
       this.#raiseStopped(
         `The strict keys of ${slots} slots have stopped, because the registry does not know them, and node ${newerOutsiders.join(' and ')} may have newer records.`,
-        this.#describeJoining(newerOutsiders),
+        this.#remedyToJoinRole(newerOutsiders),
       );
     } else if (awaited.length > 0) {
       // Only the keys of this map matter: the outsiders that are running. They are the same for every slot, so slot 0
       // will do.
-      const running = context.outsiders?.endsOf(0, context.now);
+      const running = context.outsiders?.newestChangesOf(0, context.now);
       const notRunning = awaited.filter((node) => !context.view.present.has(node) && running?.has(node) !== true);
       this.#raiseStopped(
         `The strict keys of ${slots} slots have stopped, because their replicas have restarted, and node ${awaited.join(' and ')} may have newer records.`,
-        notRunning.length > 0 ? describeStarting(notRunning) : this.#describeJoining(awaited),
+        notRunning.length > 0 ? remedyToStartNodes(notRunning) : this.#remedyToJoinRole(awaited),
       );
     } else {
       this.#raiseStopped(
         `The strict keys of ${slots} slots have stopped, because no node that has their records is here.`,
-        describeStarting(nodes),
+        remedyToStartNodes(nodes),
       );
     }
   }
 
-  #describeJoining(nodes: readonly string[]): string {
+  #remedyToJoinRole(nodes: readonly string[]): string {
     return (
       `Let ${nodes.join(' and ')} define these keys again. To discard what only these nodes have, run ` +
       `\`scalebus registry put ${claimsPath}/${encodeURIComponent(this.#role)}/lost ${nodes.join()}\`.`
@@ -207,7 +207,7 @@ export class RoleHealth {
   }
 }
 
-function describeStarting(nodes: readonly string[]): string {
+function remedyToStartNodes(nodes: readonly string[]): string {
   return (
     `Start ${nodes.join(', ')} with these names and their data directories. If you have renamed them, restart them with the old names. ` +
     'Only if the directories are lost for good, run `scalebus lose NAME` for each node. This discards the changes that only these nodes had.'

@@ -30,12 +30,12 @@ export class RoleMode {
    * True if the registry has listed replicas since the role became strict. From then on, only a write to the registry
    * ends strict mode.
    */
-  isFirm: boolean;
+  hasListedReplicas: boolean;
   readonly #deps: RoleModeDeps;
   /**
    * True if the registry has notified this node that the role is no longer strict. Other nodes may learn that later.
    */
-  #hasEnded = false;
+  #hasStrictModeEnded = false;
   /**
    * The nodes that request the current mode, and so block a change, with the time they were last seen. A node that is
    * gone still counts for `objectionMs`, because it may only be restarting.
@@ -44,8 +44,8 @@ export class RoleMode {
 
   constructor(deps: RoleModeDeps) {
     this.#deps = deps;
-    this.isFirm = deps.wasStrict;
-    const isStrict = deps.wasStrict || this.#mustBeStrict || (deps.requestsStrict() && !this.#isOpposed);
+    this.hasListedReplicas = deps.wasStrict;
+    const isStrict = deps.wasStrict || this.#mustBeStrict || (deps.requestsStrict() && !this.#isAnyPeerAgainstStrict);
     if (isStrict) this.#createLedger();
   }
 
@@ -66,13 +66,13 @@ export class RoleMode {
    */
   tick(areAllPresent: boolean, now: MonotonicMs): boolean {
     const { ledger } = this;
-    const isAgreed = this.#noteObjectors(now);
-    const maySwitch = isAgreed && areAllPresent && this.#objectors.size === 0;
+    const allRequestOtherMode = this.#noteObjectors(now);
+    const maySwitch = allRequestOtherMode && areAllPresent && this.#objectors.size === 0;
     if (ledger === undefined) {
       // If the modes are already mixed and all present nodes agree, the switch is under way, so do not wait for absent
       // nodes.
-      if (this.#mustBeStrict || maySwitch || (isAgreed && this.isMixed)) this.#createLedger();
-    } else this.#tickStrict(ledger, isAgreed, maySwitch, now);
+      if (this.#mustBeStrict || maySwitch || (allRequestOtherMode && this.isMixed)) this.#createLedger();
+    } else this.#tickStrict(ledger, allRequestOtherMode, maySwitch, now);
     if (this.ledger === ledger) return false;
     ledger?.close();
     this.#objectors.clear();
@@ -83,50 +83,52 @@ export class RoleMode {
    * Continues or ends strict mode. `maySwitch` is true if all present nodes request the other mode, and no absent node
    * may have records or has objected recently.
    */
-  #tickStrict(ledger: RegistryLedger, isAgreed: boolean, maySwitch: boolean, now: MonotonicMs): void {
+  #tickStrict(ledger: RegistryLedger, allRequestOtherMode: boolean, maySwitch: boolean, now: MonotonicMs): void {
     ledger.tick(now);
-    this.isFirm = !ledger.isOver && (this.isFirm || ledger.hasReplicas);
-    this.#hasEnded = ledger.isOver;
+    this.hasListedReplicas = !ledger.isOver && (this.hasListedReplicas || ledger.hasReplicas);
+    this.#hasStrictModeEnded = ledger.isOver;
     // Leaving strict mode takes two steps: a node voids all claims in the registry (`endClaims`), and each node then
     // sees `ledger.isOver`. The cases below are:
     // 1. The claims are void and all nodes agree, so strict mode ends here. It also ends without the registry if no
     //    replicas were ever listed and another node is against strict mode.
     // 2. The claims are void, but some node still requests strict mode, so it continues with a new ledger.
     // 3. The nodes agree to switch, so this node voids the claims.
-    const mayEnd = (isAgreed && ledger.isOver) || (!this.isFirm && this.#isOpposed && !this.#mustBeStrict);
+    const mayEnd =
+      (allRequestOtherMode && ledger.isOver) ||
+      (!this.hasListedReplicas && this.#isAnyPeerAgainstStrict && !this.#mustBeStrict);
     if (mayEnd) this.ledger = undefined;
-    else if (ledger.isOver && this.#rows.length > 0) this.#createLedger();
-    else if (maySwitch || (isAgreed && this.isMixed && !ledger.hasReplicas)) ledger.endClaims();
+    else if (ledger.isOver && this.#peerRows.length > 0) this.#createLedger();
+    else if (maySwitch || (allRequestOtherMode && this.isMixed && !ledger.hasReplicas)) ledger.endClaims();
   }
 
   /** Updates `#objectors`. Returns true if all present nodes request the other mode. */
   #noteObjectors(now: MonotonicMs): boolean {
     const { view, requestsStrict } = this.#deps;
     const isStrict = this.ledger !== undefined;
-    let isAgreed = requestsStrict() !== isStrict;
+    let allRequestOtherMode = requestsStrict() !== isStrict;
     for (const [node, row] of view.nodes) {
       if (isStrictRequested(row) === isStrict) {
         this.#objectors.set(node, now);
-        isAgreed = false;
+        allRequestOtherMode = false;
       } else this.#objectors.delete(node);
     }
     for (const [node, seenAt] of this.#objectors) if (now - seenAt > objectionMs) this.#objectors.delete(node);
-    return isAgreed;
+    return allRequestOtherMode;
   }
 
   #createLedger(): void {
     const { view, ledgerDeps } = this.#deps;
-    this.ledger = new RegistryLedger(view.name, !this.isFirm, ledgerDeps());
+    this.ledger = new RegistryLedger(view.name, !this.hasListedReplicas, ledgerDeps());
   }
 
-  get #rows(): readonly RoleRow[] {
+  get #peerRows(): readonly RoleRow[] {
     const { nodes, mismatched } = this.#deps.view;
     return [...nodes.values(), ...mismatched.values()].filter((row) => row !== undefined);
   }
 
   /** True if another node neither is strict nor requests it. */
-  get #isOpposed(): boolean {
-    return this.#rows.some((row) => !row.strict && !isStrictRequested(row));
+  get #isAnyPeerAgainstStrict(): boolean {
+    return this.#peerRows.some((row) => !row.strict && !isStrictRequested(row));
   }
 
   /**
@@ -134,10 +136,10 @@ export class RoleMode {
    * an earlier release, which cannot change its mode.
    */
   get #mustBeStrict(): boolean {
-    const rows = this.#rows;
+    const rows = this.#peerRows;
     if (rows.some(({ strict, stance }) => !strict && stance === undefined)) return false;
     // Strict mode has ended and no node wants it back, so rows that still say `strict` are only outdated.
-    if (this.#hasEnded && !this.#deps.requestsStrict() && !rows.some(isStrictRequested)) return false;
+    if (this.#hasStrictModeEnded && !this.#deps.requestsStrict() && !rows.some(isStrictRequested)) return false;
     return rows.some(({ strict, stance }) => strict && (stance?.isFirm ?? true));
   }
 }

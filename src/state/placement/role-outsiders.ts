@@ -1,7 +1,7 @@
 import type { MonotonicMs } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
 import type { SlotEnd } from './data-directory-contract.js';
-import type { OutsideEnds, Outsiders } from './machine/outsiders.js';
+import type { NewestChangeByOutsider, Outsiders } from './machine/outsiders.js';
 
 /** Queries the data directories of the other members. */
 export interface MemberDataDirectories {
@@ -60,14 +60,14 @@ export class RoleOutsiders implements Outsiders {
   }
 
   /** True while a response is outstanding and still worth waiting for. */
-  areAwaited(now: MonotonicMs): boolean {
+  hasPendingResponses(now: MonotonicMs): boolean {
     return [...this.#refresh(now).values()].some(
       ({ ends, sinceMs }) => ends === undefined && now - sinceMs < responseWaitMs,
     );
   }
 
   /** Returns each outsider's newest change of a slot, or `undefined` for one that has not responded. */
-  endsOf(slot: number, now: MonotonicMs): OutsideEnds {
+  newestChangesOf(slot: number, now: MonotonicMs): NewestChangeByOutsider {
     return new Map(Array.from(this.#refresh(now), ([node, { ends }]) => [node, ends && (ends[slot] ?? [0, 0])]));
   }
 

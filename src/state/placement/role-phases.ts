@@ -1,7 +1,7 @@
 import type { MonotonicMs } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
 import { type Backoff, retryDelayMs } from '../../base/time/backoff.js';
-import { isComplete } from './machine/confirmations.js';
+import { isFullyReplicated } from './machine/confirmations.js';
 import { noHistory } from './machine/history.js';
 import type { RoleContext } from './machine/role-context.js';
 import type { RolePhase } from './placement-rows.js';
@@ -23,14 +23,14 @@ export class RolePhases {
    */
   missingNodes: readonly string[] = [];
   readonly #context: RoleContext;
-  readonly #view: RoleView;
+  readonly #roleView: RoleView;
   readonly #logger: Logger;
   readonly #joinedAt: MonotonicMs;
   /** True if no other node was settled when this one joined. Cleared once this node is settled. */
   #isFirst: boolean;
   /** The other nodes that may have records: those in the data directory, and those seen since. */
-  readonly #members: Set<string>;
-  readonly #storedMemberCount: number;
+  readonly #knownPeers: Set<string>;
+  readonly #storedPeerCount: number;
   /** Since when this node has been able to own slots. */
   #servingSince: MonotonicMs | undefined;
   /** True if this node was settled, and shows itself as new only because its registry session has ended. */
@@ -42,16 +42,16 @@ export class RolePhases {
   /** Number of disk failures in close succession, for the backoff. */
   #recentFailureCount = 0;
 
-  /** `members` are the other nodes that the data directory records for the role. */
-  constructor(context: RoleContext, view: RoleView, members: readonly string[], logger: Logger) {
+  /** `storedPeers` are the other nodes that the data directory records for the role. */
+  constructor(context: RoleContext, view: RoleView, storedPeers: readonly string[], logger: Logger) {
     this.#context = context;
-    this.#view = view;
+    this.#roleView = view;
     this.#logger = logger;
     this.#joinedAt = context.now;
-    this.#members = new Set(members);
-    this.#storedMemberCount = members.length;
+    this.#knownPeers = new Set(storedPeers);
+    this.#storedPeerCount = storedPeers.length;
     this.#isFirst = !this.#areOthersSettled;
-    context.isRestoring = members.length > 0;
+    context.isRestoring = storedPeers.length > 0;
   }
 
   /**
@@ -66,11 +66,11 @@ export class RolePhases {
    *
    * These cases have no phase of their own, because nodes of earlier releases already rank `new` last.
    */
-  next(phase: RolePhase, isAvoided: boolean, now: MonotonicMs): RolePhase {
+  nextPhase(phase: RolePhase, isAvoided: boolean, now: MonotonicMs): RolePhase {
     const { ledger } = this.#context;
     if (this.#context.isRestoring) this.#checkRestoreWait(now);
     this.#context.absent = ledger === undefined ? [] : this.#findAbsent();
-    this.missingNodes = this.missingNodes.filter((node) => !this.#view.nodes.has(node));
+    this.missingNodes = this.missingNodes.filter((node) => !this.#roleView.nodes.has(node));
     if (phase === 'leaving') return phase;
     if (phase === 'settled') this.#isFirst = false;
     if (isAvoided || (ledger !== undefined && ledger.session === undefined)) {
@@ -95,9 +95,9 @@ export class RolePhases {
    * Returns the next phase of a node whose disk is failing or has recovered. It stands by (`leaving`) only while enough
    * other nodes can store the records.
    */
-  nextByDisk(phase: RolePhase, isFailing: boolean, now: MonotonicMs): RolePhase {
+  nextPhaseByDiskHealth(phase: RolePhase, isFailing: boolean, now: MonotonicMs): RolePhase {
     if (!isFailing && phase !== 'leaving') return phase;
-    const healthyNodes = [...this.#view.nodes.values()].filter(
+    const healthyNodes = [...this.#roleView.nodes.values()].filter(
       (row) => row.phase !== 'leaving' && row.isFailing !== true,
     );
     // Taking over needs two other nodes, or one if an owner may confirm changes without a follower.
@@ -119,28 +119,28 @@ export class RolePhases {
    * Updates and returns the nodes that this one must wait for after its next restart, for the caller to store. A node
    * that is gone stays among them until the slots are fully replicated without it.
    */
-  members(phase: RolePhase): readonly string[] {
-    const { nodes } = this.#view;
-    for (const node of nodes.keys()) this.#members.add(node);
-    if (this.#members.size > nodes.size && phase === 'settled' && this.#mayForgetAbsent) {
-      for (const node of this.#members) if (!nodes.has(node)) this.#members.delete(node);
+  updateKnownPeers(phase: RolePhase): readonly string[] {
+    const { nodes } = this.#roleView;
+    for (const node of nodes.keys()) this.#knownPeers.add(node);
+    if (this.#knownPeers.size > nodes.size && phase === 'settled' && this.#mayForgetAbsent) {
+      for (const node of this.#knownPeers) if (!nodes.has(node)) this.#knownPeers.delete(node);
     }
-    if (this.#members.size === nodes.size) this.#context.missesMembers = false;
-    return [...this.#members];
+    if (this.#knownPeers.size === nodes.size) this.#context.areRecordedMembersMissing = false;
+    return [...this.#knownPeers];
   }
 
   /** True if every node that may have records is present or declared lost. */
   get areAllPresent(): boolean {
     const { ledger, isRestoring, view } = this.#context;
     if (isRestoring || !view.isReady) return false;
-    return [...this.#members].every((node) => this.#view.nodes.has(node) || ledger?.isLost(node) === true);
+    return [...this.#knownPeers].every((node) => this.#roleView.nodes.has(node) || ledger?.isLost(node) === true);
   }
 
   /** True if each slot has an owner, and this node's slots have their followers. */
   get isReady(): boolean {
     const context = this.#context;
     return context.slots.every(({ index, ownership }) =>
-      ownership === undefined ? context.directory.ownerOf(index) !== undefined : isComplete(context, ownership),
+      ownership === undefined ? context.directory.ownerOf(index) !== undefined : isFullyReplicated(context, ownership),
     );
   }
 
@@ -149,18 +149,18 @@ export class RolePhases {
    * and nodes that came and went have left no records.
    */
   #findAbsent(): readonly string[] {
-    const absent = [...this.#members].filter((node) => !this.#view.nodes.has(node));
+    const absent = [...this.#knownPeers].filter((node) => !this.#roleView.nodes.has(node));
     const { slots } = this.#context;
     return absent.length > 0 && slots.some(({ contents }) => !noHistory.covers(contents.history)) ? absent : [];
   }
 
   get #areOthersSettled(): boolean {
-    return [...this.#view.nodes.values()].some(({ phase }) => phase === 'settled');
+    return [...this.#roleView.nodes.values()].some(({ phase }) => phase === 'settled');
   }
 
   /** True if the present nodes have replaced the absent ones, so that those can be forgotten. */
   get #mayForgetAbsent(): boolean {
-    const { slots, missesMembers } = this.#context;
+    const { slots, areRecordedMembersMissing: missesMembers } = this.#context;
     // A partial slot, one that began without the records of its last owner, may still need an absent node. But if that
     // node has already failed to return after one restart, it is not awaited a second time.
     return this.isReady && (missesMembers || !slots.some(({ ownership }) => ownership?.isPartial === true));
@@ -171,18 +171,18 @@ export class RolePhases {
    */
   #checkRestoreWait(now: MonotonicMs): void {
     const context = this.#context;
-    const missing = [...this.#members].filter((node) => !this.#view.nodes.has(node));
+    const missing = [...this.#knownPeers].filter((node) => !this.#roleView.nodes.has(node));
     if (missing.length > 0 && !this.#areOthersSettled) {
       if (now - this.#joinedAt < context.limits.restoreMs) return;
-      context.missesMembers = true;
+      context.areRecordedMembersMissing = true;
       const message = 'nodes that had records before the restart are missing: start them, and their records are merged';
-      this.#logger.warn(message, { role: this.#view.name, missing });
+      this.#logger.warn(message, { role: this.#roleView.name, missing });
     }
     // All nodes have restarted if no slot has an owner. Settled nodes would not prove that the cluster kept running,
     // because they may just have stopped waiting before this one.
-    const isRestart = context.slots.every(({ index }) => context.directory.ownerOf(index) === undefined);
+    const haveAllRestarted = context.slots.every(({ index }) => context.directory.ownerOf(index) === undefined);
     // Nodes may return under new names, so compare the number of nodes instead of their names.
-    if (isRestart && this.#view.nodes.size < this.#storedMemberCount) this.missingNodes = missing;
+    if (haveAllRestarted && this.#roleView.nodes.size < this.#storedPeerCount) this.missingNodes = missing;
     context.isRestoring = false;
   }
 }

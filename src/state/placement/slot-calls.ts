@@ -34,11 +34,11 @@ export interface SlotCallsDeps {
 export class SlotCalls {
   readonly #deps: SlotCallsDeps;
   /** The number of asynchronous handler calls in progress, by slot. */
-  readonly #running: Uint32Array;
+  readonly #runningCounts: Uint32Array;
   /** The calls that are held back, by slot, in the order of their arrival. */
   readonly #held = new Map<number, ArrivedCall[]>();
   /** For each draining slot: when the drain began, and how long after that its held calls are let through. */
-  readonly #draining = new Map<number, { readonly since: MonotonicMs; patienceMs: number }>();
+  readonly #draining = new Map<number, { readonly since: MonotonicMs; unblockAfterMs: number }>();
   /**
    * For each draining slot whose running calls are all waiting in the module's own queue: the callback that resumes
    * them.
@@ -57,7 +57,7 @@ export class SlotCalls {
     this.#deps = deps;
     this.#releasedBytes = new TurnBudget(deps.clock, releasedBytesPerTurn, { onRenew: this.#checkPostponed });
     this.#repeated = new RepeatedCalls(deps.machine, deps.changes, deps.clock);
-    this.#running = new Uint32Array(deps.machine.context.slots.length);
+    this.#runningCounts = new Uint32Array(deps.machine.context.slots.length);
   }
 
   serve(slot: number, call: ArrivedCall, now: MonotonicMs = call.arrivedAt ?? this.#deps.clock.now()): void {
@@ -69,14 +69,14 @@ export class SlotCalls {
       return;
     }
     // Calls that came earlier go first.
-    if (this.#held.size > 0) this.check(slot);
+    if (this.#held.size > 0) this.processHeld(slot);
     if (mayRun && this.#held.has(slot)) this.#holdBehind(state, call);
     else if (mayRun) this.#run(state, call, now);
     else call.moved(this.#deps.machine.findOwner(slot));
   }
 
   /** Runs, redirects or keeps holding the calls that are held back for a slot. */
-  check(slot: number): void {
+  processHeld(slot: number): void {
     const held = this.#held.get(slot);
     if (held === undefined) return;
     const { machine, clock } = this.#deps;
@@ -92,7 +92,7 @@ export class SlotCalls {
   }
 
   /** True if the slot has held calls that wait only for the budget of a later turn. */
-  isBehind(slot: number): boolean {
+  hasPostponedCalls(slot: number): boolean {
     return this.#postponed.has(slot);
   }
 
@@ -112,7 +112,7 @@ export class SlotCalls {
     this.#hold(state, call);
     if (call.body.length < largeCallBytes) return;
     this.#releasedBytes.spend(-call.body.length);
-    this.check(state.index);
+    this.processHeld(state.index);
   }
 
   /** Puts the calls from index `from` on back at the front of the slot's queue, for a later turn. */
@@ -125,17 +125,17 @@ export class SlotCalls {
   readonly #checkPostponed = (): void => {
     const slots = [...this.#postponed];
     this.#postponed.clear();
-    for (const slot of slots) this.check(slot);
+    for (const slot of slots) this.processHeld(slot);
   };
 
   /** Rechecks all held calls, unblocks slow drains and deletes expired responses. Called regularly. */
-  checkAll(): void {
+  tick(): void {
     const now = this.#deps.clock.now();
     this.#repeated.sweeper.tick(now);
     this.#unblockDrains(now);
     // Iterate over a copy, because calls that must wait longer are added again.
     const slots = [...this.#held.keys()];
-    for (const slot of slots) this.check(slot);
+    for (const slot of slots) this.processHeld(slot);
   }
 
   /** Redirects all held calls when this node leaves the role. */
@@ -147,13 +147,13 @@ export class SlotCalls {
 
   /** Holds new calls back, and notifies the state machine when no call is running any more. */
   drain(slot: number): void {
-    this.#draining.set(slot, { since: this.#deps.clock.now(), patienceMs: drainUnblockMs });
+    this.#draining.set(slot, { since: this.#deps.clock.now(), unblockAfterMs: drainUnblockMs });
     // Defer the check, because the state machine must not be reentered.
     this.#deps.clock.afterTurn(() => this.#checkDrained(slot));
   }
 
   isRunning(slot: number): boolean {
-    return (this.#running[slot] ?? 0) > 0;
+    return (this.#runningCounts[slot] ?? 0) > 0;
   }
 
   /**
@@ -164,8 +164,8 @@ export class SlotCalls {
    * That applies only if these queued calls are the slot's only running ones. Any other running call may be waiting for
    * one of them, and would then never end.
    */
-  holdBack(slot: number, calls: number, resume: () => void): boolean {
-    if (!this.#draining.has(slot) || this.#running[slot] !== calls) return false;
+  holdBack(slot: number, queuedCallCount: number, resume: () => void): boolean {
+    if (!this.#draining.has(slot) || this.#runningCounts[slot] !== queuedCallCount) return false;
     this.#heldInModule.set(slot, resume);
     this.#deps.clock.afterTurn(() => this.#checkDrained(slot));
     return true;
@@ -178,7 +178,7 @@ export class SlotCalls {
     const resume = this.#heldInModule.get(slot);
     this.#heldInModule.delete(slot);
     if (resume !== undefined) this.#deps.clock.afterTurn(() => this.#resumeModule(slot, resume));
-    if (this.#held.has(slot)) this.#deps.clock.afterTurn(() => this.check(slot));
+    if (this.#held.has(slot)) this.#deps.clock.afterTurn(() => this.processHeld(slot));
   }
 
   /**
@@ -196,7 +196,7 @@ export class SlotCalls {
   }
 
   /** True if this node owns the slot, or will own it soon. */
-  #willOwn({ index, ownership, takeover, isOffered }: SlotState): boolean {
+  #willOwn({ index, ownership, takeover, takesOverAtAnyRank: isOffered }: SlotState): boolean {
     const { directory, ranking, self } = this.#deps.machine.context;
     if (ownership !== undefined || takeover !== undefined || isOffered) return true;
     return directory.ownerOf(index) === undefined && ranking.orderOf(index)[0]?.name === self;
@@ -224,9 +224,9 @@ export class SlotCalls {
     const { machine } = this.#deps;
     for (const [slot, drain] of this.#draining) {
       const state = machine.context.slots[slot];
-      const isSlow = this.#hasActiveCalls(slot) && now - drain.since > drain.patienceMs;
+      const isSlow = this.#hasActiveCalls(slot) && now - drain.since > drain.unblockAfterMs;
       if (state === undefined || !isSlow || !machine.isServing(slot, now)) continue;
-      drain.patienceMs *= 2;
+      drain.unblockAfterMs *= 2;
       const held = this.#held.get(slot) ?? [];
       this.#held.delete(slot);
       for (const call of held) if (!call.isOver) this.#run(state, call, now);
@@ -254,7 +254,7 @@ export class SlotCalls {
 
   #awaitResult(state: SlotState, call: ArrivedCall, running: Promise<CallResult>): void {
     const { index: slot, ownership } = state;
-    this.#running[slot] = (this.#running[slot] ?? 0) + 1;
+    this.#runningCounts[slot] = (this.#runningCounts[slot] ?? 0) + 1;
     const finish = (result: CallResult): void => {
       // If the term has ended, a new owner may have changed the record since the call started.
       if (state.ownership === ownership) this.#respondWhenConfirmed(slot, call, result);
@@ -283,18 +283,24 @@ export class SlotCalls {
    * Stores the changes of a result, and sends its response when they are confirmed. `change` is for the call's own key;
    * the result may also change other keys of the slot.
    */
-  #respondWhenConfirmed(slot: number, call: ArrivedCall, { answer, change, others, confirmed }: CallResult): void {
+  #respondWhenConfirmed(
+    slot: number,
+    call: ArrivedCall,
+    { answer: response, change, others: otherChanges, confirmed: onConfirmed }: CallResult,
+  ): void {
     const { changes } = this.#deps;
     const done = (replicaCount: number | undefined, cause?: unknown): void => {
       if (replicaCount === undefined) {
         call.fail(cause === undefined ? lostError(call.key) : ClusterError.from(cause, 'remote'), true);
         return;
       }
-      call.respond(answer);
-      confirmed?.();
+      call.respond(response);
+      onConfirmed?.();
     };
-    if (others !== undefined) for (const other of others) changes.add(slot, other.key, other, () => undefined);
-    if (change !== undefined || others !== undefined) this.#repeated.storeResponse(slot, call, answer);
+    if (otherChanges !== undefined) {
+      for (const other of otherChanges) changes.add(slot, other.key, other, () => undefined);
+    }
+    if (change !== undefined || otherChanges !== undefined) this.#repeated.storeResponse(slot, call, response);
     if (change === undefined) changes.whenConfirmed(slot, done);
     else changes.add(slot, call.key, change, done);
   }
@@ -306,13 +312,13 @@ export class SlotCalls {
   }
 
   #onCallEnded(slot: number): void {
-    const count = (this.#running[slot] ?? 1) - 1;
-    this.#running[slot] = count;
+    const count = (this.#runningCounts[slot] ?? 1) - 1;
+    this.#runningCounts[slot] = count;
     if (count === 0 && this.#draining.has(slot)) this.#deps.clock.afterTurn(() => this.#checkDrained(slot));
   }
 
   #hasActiveCalls(slot: number): boolean {
-    return this.#running[slot] !== 0 && !this.#heldInModule.has(slot);
+    return this.#runningCounts[slot] !== 0 && !this.#heldInModule.has(slot);
   }
 
   #checkDrained(slot: number): void {

@@ -4,7 +4,7 @@
  */
 import { internalKeyPrefix } from './stored-responses.js';
 import type { RecordTest, RoleInfo } from './api.js';
-import { isComplete } from './machine/confirmations.js';
+import { isFullyReplicated } from './machine/confirmations.js';
 import type { RoleContext } from './machine/role-context.js';
 import type { SlotState } from './machine/slot-state.js';
 
@@ -23,11 +23,11 @@ export function countSlots(role: string, context: RoleContext): SlotCounts {
     if (ownership === undefined) continue;
     counts.owned += 1;
     if (ownership.isPartial) counts.partial += 1;
-    // A degraded follower is a slow node for which confirmations do not wait, so `isComplete` ignores it. The slot
+    // A degraded follower is a slow node for which confirmations do not wait, so `isFullyReplicated` ignores it. The slot
     // still counts as incomplete until that node has all records (`live`).
     const isDegradedFollowerLoading =
       context.degradedFollower !== undefined && ownership.followers.get(context.degradedFollower)?.phase !== 'live';
-    if (isDegradedFollowerLoading || !isComplete(context, ownership)) counts.incomplete += 1;
+    if (isDegradedFollowerLoading || !isFullyReplicated(context, ownership)) counts.incomplete += 1;
     if (context.ranking.firstOf(index) !== context.self) counts.moving += 1;
   }
   return { role, slots: context.slots.length, ...counts };

@@ -56,12 +56,12 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
   const shared = { links, membership, table, clock, logger, startup, exposeStacks, transferBytesPerSecond };
   const placement = new NodePlacement({
     ...shared,
-    concerns: healthOf(host),
+    health: healthOf(host),
     degraded: degradedNodesOf(host),
     copies: replicationFactorOf(host),
     zoneOf: host.clusterParts.zoneOf,
     state,
-    spared: retained,
+    retainedRecords: retained,
     dataDirectories: {
       members: () => findStoringMembers({ membership, links }),
       ends: (node, role) => client.ends({ role }, { node, timeoutMs: slotEndsTimeoutMs }),

@@ -22,7 +22,7 @@ const keyFields = {
 const lockHandle = fields({ name: required('the lock'), session: required('what /api/registry/lock has given') });
 
 /**
- * The registry's operations on the console's HTTP API. In each, `right` is the required permission, `answer` the
+ * The registry's operations on the console's HTTP API. In each, `right` is the required permission, `handleHttp` the
  * handler, `commands` the equivalent CLI commands, and `differs` how the operation differs from them.
  *
  * Without a login, the commands in `commands/` bypass this API and connect directly to the registry.
@@ -37,7 +37,7 @@ export const operations = [
       ...page,
     }),
     http: 'GET /api/registry',
-    answer: async ({ path = '/', after = '', stale = false, limit }, { api }) => {
+    handleHttp: async ({ path = '/', after = '', stale = false, limit }, { api }) => {
       const { revision, entries } = await api(registry).list(path, { stale });
       const shown = entries.filter((entry) => entry.path > after && !isSecret(entry.path));
       return { revision, ...(await takeRows(shown, limit)) };
@@ -54,7 +54,7 @@ export const operations = [
     }),
     http: 'GET /api/registry/live',
     events: itemEvents,
-    answer: ({ path = '/', afterRevision }, request) =>
+    handleHttp: ({ path = '/', afterRevision }, request) =>
       liveItems(request.clock, (cancel) => watchKeys(request, path, afterRevision, cancel)),
     commands: ['registry watch'],
     differs: 'only the changes after a revision, without those of resources',
@@ -64,7 +64,7 @@ export const operations = [
     summary: 'write a key',
     input: fields({ ...keyFields, value: required('its value') }),
     http: 'POST /api/registry/put',
-    answer: async ({ path, value, ...condition }, { api }) => ({
+    handleHttp: async ({ path, value, ...condition }, { api }) => ({
       revision: await api(registry).put(checkNotSecret(path), value, condition),
     }),
     commands: ['registry put'],
@@ -74,7 +74,7 @@ export const operations = [
     summary: 'delete one key',
     input: fields(keyFields),
     http: 'POST /api/registry/delete',
-    answer: ({ path, ...condition }, { api }) => api(registry).delete(checkNotSecret(path), condition),
+    handleHttp: ({ path, ...condition }, { api }) => api(registry).delete(checkNotSecret(path), condition),
     commands: ['registry delete'],
   }),
   defineOperation({
@@ -89,7 +89,7 @@ export const operations = [
     }),
     http: 'POST /api/registry/lock',
     audit: ['name'],
-    answer: async ({ name, sessionMs }, { api, caller }) =>
+    handleHttp: async ({ name, sessionMs }, { api, caller }) =>
       (await api(registry).load()).lent.enter(caller.name, name, sessionMs),
     commands: ['registry lock'],
     differs: 'runs no program',
@@ -100,7 +100,7 @@ export const operations = [
     input: lockHandle,
     http: 'POST /api/registry/lock/renew',
     audit: false,
-    answer: async (input, { api, caller }) => (await api(registry).load()).lent.renew(caller.name, input),
+    handleHttp: async (input, { api, caller }) => (await api(registry).load()).lent.renew(caller.name, input),
   }),
   defineOperation({
     right: manageAccess.right,
@@ -108,14 +108,14 @@ export const operations = [
     input: lockHandle,
     http: 'POST /api/registry/unlock',
     audit: ['name'],
-    answer: async (input, { api, caller }) => (await api(registry).load()).lent.leave(caller.name, input),
+    handleHttp: async (input, { api, caller }) => (await api(registry).load()).lent.leave(caller.name, input),
   }),
   defineOperation({
     right: requireExport,
     summary:
       'get all keys, including those of resources and tokens; it needs permission to manage registry, resources and cluster',
     http: 'POST /api/registry/export',
-    answer: (_input, { api }) => api(registry).list('/'),
+    handleHttp: (_input, { api }) => api(registry).list('/'),
     commands: ['registry copy'],
     differs: 'writes to no other registry',
   }),

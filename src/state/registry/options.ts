@@ -92,7 +92,7 @@ export interface ResolvedRegistryOptions extends Resolved<typeof registryFields>
 
 /** Validates the option `registry`, and fills in the defaults. Throws `invalid-options`. */
 export function resolveRegistry(option: boolean | RegistryOptions | RegistryProvider = false): ResolvedRegistryOptions {
-  const options = read(registryFields, toOptions(option), { of: 'registry', path: ['registry'] });
+  const options = read(registryFields, toOptions(option), { ownerName: 'registry', path: ['registry'] });
   const { sessionMs, heartbeatMs = Math.floor(sessionMs / 5), backend = findStore(options), voters } = options;
   checkInteger('option registry.heartbeatMs', heartbeatMs, 10, Math.floor(sessionMs / 3));
   if (backend !== undefined && voters.length > 0) {

@@ -48,7 +48,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
   const { clusterParts: parts, options, storage, environment } = host;
   const { clock, logger, random, secrets } = environment;
   const { voters: firstVoters, acceptDamage } = options.registry;
-  const rows = new VoterRows(parts.registryTable, logger);
+  const voterRows = new VoterRows(parts.registryTable, logger);
   const createId = (): string => createRegistryId(secrets);
   const server = new RegistryServer(
     {
@@ -56,20 +56,20 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
       address: parts.address,
       clock,
       logger,
-      concerns: healthOf(host),
+      health: healthOf(host),
       storage,
-      firstVoters,
+      initialVoters: firstVoters,
       acceptCorruption: acceptDamage,
       createId,
       random: random.fork('registry'),
       dial: dialOverLinks(clock, (address) => parts.links.direct.dial(address)),
-      announced: () => rows.addresses(),
+      announcedVoters: () => voterRows.addresses(),
       snapshotBytes: 0x80_0000,
     },
-    (status) => rows.announce(status),
+    (status) => voterRows.announce(status),
   );
   await server.start();
-  delayReadiness(host, server, rows);
+  delayReadiness(host, server, voterRows);
   // When the encryption key for secrets changes, the superseded values must also be erased from this voter's log.
   dataKeysOf(host).erasers.add(() => server.eraseHistory());
   const metrics = new CounterMetrics(environment, () => readMetrics(server));
@@ -204,7 +204,7 @@ class VoterRows {
   }
 }
 
-function readMetrics({ voter, malformed }: RegistryServer): readonly CounterReading[] {
+function readMetrics({ voter, malformedMessageCount: malformed }: RegistryServer): readonly CounterReading[] {
   if (voter === undefined) return [];
   const { machine, state, status } = voter;
   const events = { entry: machine.commit, term: machine.term, malformed: malformed + machine.invalidMessageCount };

@@ -66,7 +66,15 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
   // Transfer the Raft leadership before the node stops. The nodes that take over its streams and keys need the
   // registry, and an election at that moment would add to their pause.
   const prepareStop = async (): Promise<void> => embedded?.handOver();
-  return { registry, lent: registry.lent, accept: embedded?.accept, voters, admin: embedded?.admin, prepareStop, stop };
+  return {
+    registry,
+    lent: registry.userLocks,
+    accept: embedded?.accept,
+    voters,
+    admin: embedded?.admin,
+    prepareStop,
+    stop,
+  };
 }
 
 function findWarnings(state: RegistryState, voterWarnings: readonly Concern[]): readonly Concern[] {

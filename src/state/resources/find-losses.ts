@@ -19,11 +19,11 @@ export interface LossDeps extends CheckerDeps {
    * Whether a rollback can be promised to restore discarded data. False while the cluster has a node of an earlier
    * release, which would delete its data immediately, and while this node's disk is low.
    */
-  readonly allKeepGraces: () => boolean;
+  readonly canUndoLosses: () => boolean;
 }
 
 /** A commit that is not written yet. */
-interface Planned<Change> {
+interface PlannedCommit<Change> {
   /** The commits so far. */
   readonly log: ResourceLog;
   /** All resources as they will be after the commit. */
@@ -36,7 +36,7 @@ interface Planned<Change> {
 /** Adds to each change the stored data that it deletes, and returns the grace periods to store with the commit. */
 export async function findLosses<Change extends ResourceChange>(
   deps: LossDeps,
-  { log, next, changes, purged }: Planned<Change>,
+  { log, next, changes, purged }: PlannedCommit<Change>,
 ): Promise<{ readonly changes: readonly Change[]; readonly graces: readonly GracePeriod[] }> {
   const nowMs = Math.floor(deps.clock.wallMs());
   const period = { revision: log.revision + 1, untilMs: nowMs + graceMs };
@@ -44,9 +44,9 @@ export async function findLosses<Change extends ResourceChange>(
     log.commits.flatMap(({ resources }) => resources.map((one) => [one.id, one] as const)),
   );
   const pause = createYield(deps.clock);
-  const undo = deps.allKeepGraces() && { undoUntilMs: period.untilMs };
+  const undoDeadline = deps.canUndoLosses() && { undoUntilMs: period.untilMs };
   const graces = new Map<string, GracePeriod>();
-  const described: Change[] = [];
+  const changesWithLosses: Change[] = [];
   for (const change of changes) {
     const { id } = change;
     await pause();
@@ -58,15 +58,17 @@ export async function findLosses<Change extends ResourceChange>(
     if (loss.texts.length > 0 && loss.limits !== undefined) {
       graces.set(id, { id, ...period, ...(limits && { limits }) });
     }
-    described.push(loss.texts.length === 0 ? change : { ...change, deletes: loss.texts, ...(limits && undo) });
+    changesWithLosses.push(
+      loss.texts.length === 0 ? change : { ...change, deletes: loss.texts, ...(limits && undoDeadline) },
+    );
   }
   // A purge also ends the grace periods that earlier commits began for these resources.
   for (const id of purged === undefined ? [] : new Set([...purged, ...changes.map((one) => one.id)])) {
-    if (isInGrace(log, id, nowMs) && !(await raisesLimit(deps, log.resources.get(id), next.get(id)))) {
+    if (isInGracePeriod(log, id, nowMs) && !(await raisesLimit(deps, log.resources.get(id), next.get(id)))) {
       graces.set(id, { id, ...period });
     }
   }
-  return { changes: described, graces: [...graces.values()] };
+  return { changes: changesWithLosses, graces: [...graces.values()] };
 }
 
 /**
@@ -121,7 +123,7 @@ function toUnknownLoss(id: string): DataLoss {
 }
 
 /** Whether the nodes still retain data that this resource has discarded. */
-export function isInGrace(log: ResourceLog, id: string, nowMs: number): boolean {
+export function isInGracePeriod(log: ResourceLog, id: string, nowMs: number): boolean {
   return log.graces.get(id)?.some(({ limits, untilMs }) => limits !== undefined && untilMs > nowMs) === true;
 }
 
@@ -139,8 +141,8 @@ async function findLoss(
   const isCreated = action === 'created';
   // A resource without an earlier version has no data to lose, so it is not parsed, which would be slow for thousands
   // of new documents. Streams, histories and bridges are the exception: they can have data before their first document.
-  const isNew = before === undefined && !/^(?:stream|history|bridge)\//.test(id);
-  if (kind?.findLoss === undefined || isNew || (!isCreated && before?.digest === after?.digest)) return noLoss;
+  const hasNoData = before === undefined && !/^(?:stream|history|bridge)\//.test(id);
+  if (kind?.findLoss === undefined || hasNoData || (!isCreated && before?.digest === after?.digest)) return noLoss;
   const open = async (one: StoredResource | undefined): Promise<ResourceDocument | undefined> =>
     one && withDocument(deps, one, (document) => document);
   try {

@@ -1,6 +1,6 @@
 import { onGrid } from '../../base/time/grid.js';
 import { createYield } from '../../base/time/turns.js';
-import { type Absence, dataOwnersOf, type OwnerSource } from '../../host/data-owners.js';
+import { type Absence, dataOwnersOf, type ResourceView } from '../../host/data-owners.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { retainedRecordsOf } from '../placement/api/retained-records.js';
 import { backlogToSinkId } from '../sinks/api/backlog-names.js';
@@ -22,58 +22,64 @@ const sweepIntervalMs = 10_000;
  */
 export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
   const { clock, logger } = host.parts;
-  const owners = dataOwnersOf(host);
+  const dataOwners = dataOwnersOf(host);
   /** Whether the last complete sweep ran with no grace period active, so that nothing is left to delete. */
   let isClean = false;
   let [isSweeping, hasWarned] = [false, false];
-  const check = async (): Promise<void> => {
+  const sweepIfNeeded = async (): Promise<void> => {
     // A grace period normally has the retention `limits` that still apply. One without them records a purge, with which
     // the user has asked to delete the data immediately, so it does not count.
-    const ids = [...mirror.log.graces.keys()].filter((id) =>
-      owners.listGraces(id).some(({ limits }) => limits !== undefined),
+    const idsInGracePeriod = [...mirror.log.graces.keys()].filter((id) =>
+      dataOwners.listGracePeriods(id).some(({ limits }) => limits !== undefined),
     );
-    const isGraceCutShort = ids.length > 0 && owners.isDiskLow();
+    const isGraceCutShort = idsInGracePeriod.length > 0 && dataOwners.isDiskLow();
     if (isGraceCutShort && !hasWarned) {
       logger.warn('the disk is low, so this node deletes what it has kept for a rollback', {
-        resources: ids.slice(0, 20),
+        resources: idsInGracePeriod.slice(0, 20),
       });
     }
     hasWarned = isGraceCutShort;
-    if (isSweeping || owners.source === undefined || (ids.length === 0 && isClean)) return;
+    if (isSweeping || dataOwners.resources === undefined || (idsInGracePeriod.length === 0 && isClean)) return;
     isSweeping = true;
     try {
       await sweep(host);
-      isClean = ids.length === 0;
+      isClean = idsInGracePeriod.length === 0;
     } catch (error) {
       logger.info('the data of a deleted resource could not be deleted yet', { error });
     }
     isSweeping = false;
   };
   mirror.changes.add(() => {
-    // `fault` is the error that keeps the mirror from reading the resources. Until the first successful read, `source`
+    // `fault` is the error that keeps the mirror from reading the resources. Until the first successful read, `resources`
     // stays undefined, and nothing is deleted. Otherwise an empty mirror would make all resources look deleted.
     if (mirror.fault !== undefined || host.stopRequested.cancelled) return;
-    owners.source ??= mirrorToSource(mirror);
+    dataOwners.resources ??= mirrorToSource(mirror);
     if (mirror.log.commits.at(-1)?.graces !== undefined) isClean = false;
   });
-  host.stopRequested.listen(onGrid(clock, sweepIntervalMs, () => void check()));
+  host.stopRequested.listen(onGrid(clock, sweepIntervalMs, () => void sweepIfNeeded()));
 }
 
 /** Creates the view of the resources and their history from which `DataOwners` answers. */
-function mirrorToSource(mirror: ResourceMirror): OwnerSource {
+function mirrorToSource(mirror: ResourceMirror): ResourceView {
   return {
     exists: (id) => {
       const [{ resources }, tenant] = [mirror.log, tenantOf(id)];
       return resources.has(id) && (tenant === undefined || resources.get(`tenant/${tenant}`)?.phase !== 'removing');
     },
-    gracesOf: (id) => mirror.log.graces.get(id) ?? [],
+    gracePeriodsOf: (id) => mirror.log.graces.get(id) ?? [],
     findRollback: (id) => {
       // A rollback is recognized by the note of its commit, such as `rollback to 12`.
-      const start = 'rollback to ';
+      const notePrefix = 'rollback to ';
       const found = mirror.log.commits.findLast(
-        ({ note, changes }) => note.startsWith(start) && changes.some((one) => one.id === id),
+        ({ note, changes }) => note.startsWith(notePrefix) && changes.some((one) => one.id === id),
       );
-      return found && { revision: found.revision, atMs: found.atMs, to: Number(found.note.slice(start.length)) };
+      return (
+        found && {
+          revision: found.revision,
+          atMs: found.atMs,
+          restoredRevision: Number(found.note.slice(notePrefix.length)),
+        }
+      );
     },
     // Returns the periods in which the resource did not exist. `fromMs` is undefined if the start is unknown, and
     // `toMs` is infinite if it is still deleted.
@@ -105,8 +111,8 @@ async function sweep(host: FeatureHost): Promise<void> {
 async function removeBacklogs(host: FeatureHost): Promise<void> {
   const owners = dataOwnersOf(host);
   const streams = host.find(streamsFeature)?.streams;
-  const { local, sinks } = { ...streams?.parts };
-  for (const stream of local?.names() ?? []) {
+  const { local: localStreams, sinks } = { ...streams?.parts };
+  for (const stream of localStreams?.names() ?? []) {
     // The registry has a list of *sinks*: the rules, bridges and streams to which nodes deliver reports. A sink's id is
     // a string such as `rule hot`. The backlog stays until the rule is certainly no longer in that list, because until
     // then nodes may append to it.

@@ -183,8 +183,8 @@ function checkAccount(document: ResourceDocument): void {
  * Rejects a plain-text password, which must never be stored. Normally the node that receives an `apply` has replaced it
  * with a hash before this check. A node of an older release does not do that.
  */
-function checkHashed({ texts }: ResourceDocument): void {
-  const [, text] = Object.entries(texts).find(([name]) => simplify(name) === 'password') ?? [];
+function checkHashed({ texts: rawStrings }: ResourceDocument): void {
+  const [, text] = Object.entries(rawStrings).find(([name]) => simplify(name) === 'password') ?? [];
   const password = typeof text === 'string' ? findLiteral(text) : undefined;
   if (password === undefined || isPasswordHash(password)) return;
   throw new ClusterError('incompatible', 'password: it would be stored as plain text; upgrade all nodes first');
@@ -200,13 +200,13 @@ function checkRole(document: ResourceDocument): void {
  * secret is resolved from `variables`, if given. A tenant's account never sees the variables of the node.
  */
 function readAccount(document: ResourceDocument, variables?: Variables): ResourceAccount {
-  const { fields, texts, files, tenant } = document;
-  if (tenant !== undefined && usesVariables('account/', texts)) {
+  const { fields, texts: rawStrings, files, tenant } = document;
+  if (tenant !== undefined && usesVariables('account/', rawStrings)) {
     throw new ClusterError('invalid-options', 'a tenant cannot read the variables of a node: give the secret itself');
   }
   // With `key: !file NAME`, the raw string is the file's name, and the field is its contents. Trim those, because white
   // space such as a final line break is not part of the key.
-  const trimmed = files.has(String(texts['key'])) ? { ...fields, key: String(fields['key']).trim() } : fields;
+  const trimmed = files.has(String(rawStrings['key'])) ? { ...fields, key: String(fields['key']).trim() } : fields;
   const options = { variablePrefix: 'ACCOUNT_', variables: variables && tenant !== undefined ? {} : variables };
   const account = readDocument(accountResource, { ...document, fields: trimmed }, options);
   const foreign = account.roles?.find((role) => findTenant(role) !== undefined);

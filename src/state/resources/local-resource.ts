@@ -20,7 +20,7 @@ export interface LocalDeps {
    */
   readonly missingFromNewRegistry: ReadonlySet<string>;
   /** Called when a call of the kind finishes after its timeout. */
-  readonly onLate: () => void;
+  readonly onLateCompletion: () => void;
 }
 
 /** Timeout of one call of a kind. After it, the runner continues with the other resources. */
@@ -127,7 +127,7 @@ export class LocalResource {
     this.#call = call;
     if (await endsInTime(this.#deps.clock, kindCallMs, call)) return;
     this.report('failed', `its kind has not answered for ${kindCallMs} ms`);
-    void call.then(this.#deps.onLate);
+    void call.then(this.#deps.onLateCompletion);
   }
 
   /**

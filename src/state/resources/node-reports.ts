@@ -60,7 +60,7 @@ export async function reportHere(sources: ReportSources, query: ReportQuery): Pr
  */
 async function withFindings(node: HostNode, report: NodeReport): Promise<NodeReport> {
   const lags = await lagsOf(node).list();
-  const [warnings, weakPoints] = [healthOf(node).examine(), healthOf(node).weakPoints()];
+  const [warnings, weakPoints] = [healthOf(node).listAllWarnings(), healthOf(node).weakPoints()];
   const notices = healthOf(node).notices();
   return {
     ...report,
@@ -82,7 +82,7 @@ function readReport({ node, runner, mirror: { fault } }: ReportSources, targetRe
   if (runner.revision < targetRevision && fault === undefined) states.add('starting');
   const state = (['starting', 'failed'] as const).find((one) => states.has(one)) ?? 'ready';
   const report: NodeReport = { node: node.name, state, revision: runner.revision, parts, resources };
-  const warnings = healthOf(node).list();
+  const warnings = healthOf(node).listRaisedWarnings();
   return warnings.length === 0 ? report : { ...report, concerns: warnings };
 }
 

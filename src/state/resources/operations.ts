@@ -3,8 +3,8 @@
  * `get`, `rollback`, `status` and others.
  *
  * In each operation, `wire` describes the RPC method that does the work on a node, and `right` is the required
- * permission (`members`: only other nodes may call it). `answer` handles the HTTP request, `relay` passes on the call
- * of a command that uses a login instead of the cluster key, and `tenants` translates a tenant's call. `findAble`
+ * permission (`members`: only other nodes may call it). `handleHttp` handles the HTTP request, `relay` passes on the call
+ * of a command that uses a login instead of the cluster key, and `tenants` translates a tenant's call. `findSupportingNodes`
  * selects the nodes whose release supports an input. `audit` and `recorded` say what the audit log gets, and `differs`
  * how the route differs from the listed `commands`.
  */
@@ -37,7 +37,7 @@ import {
   type Confirmable,
   type Deletion,
   diff,
-  findAbleToCommit,
+  findNodesForCommit,
   get,
   readCommitOptions,
   resourceService as service,
@@ -65,8 +65,14 @@ type Filter = { readonly filter?: string };
 type Rollback = Confirmable<Filter & { readonly revision?: number }>;
 
 const history = defineWire(service, 'history', call<Filter, readonly ResourceRevision[]>(idempotent));
-const rollback = { ...defineWire(service, 'rollback', call<Rollback, ResourceCommit>()), findAble: findAbleToCommit };
-const remove = { ...defineWire(service, 'delete', call<Deletion, ResourceCommit>()), findAble: findAbleToCommit };
+const rollback = {
+  ...defineWire(service, 'rollback', call<Rollback, ResourceCommit>()),
+  findSupportingNodes: findNodesForCommit,
+};
+const remove = {
+  ...defineWire(service, 'delete', call<Deletion, ResourceCommit>()),
+  findSupportingNodes: findNodesForCommit,
+};
 
 /** The methods that other commands call to list resources or wait for them. */
 export const resourceWires = { get, status };
@@ -96,7 +102,7 @@ export const operations = [
     wire: apply,
     tenants: applyOfTenant,
     http: 'POST /api/resources/apply',
-    answer: (input, request) => commit(request, apply, toSources(input, request.caller), input.yes),
+    handleHttp: (input, request) => commit(request, apply, toSources(input, request.caller), input.yes),
     relay: (sources, request) => {
       // Prefix the file names with the user, because the history shows them.
       const named = sanitizeSources(sources, `(${request.caller.name}) `);
@@ -125,7 +131,7 @@ export const operations = [
     input: documents,
     wire: diff,
     tenants: diffOfTenant,
-    send: toSources,
+    toMethodInput: toSources,
     relay: (sources, request) => request.call(sanitizeSources(sources)),
     http: 'POST /api/resources/diff',
     right: ['manage', 'resources'],
@@ -139,7 +145,7 @@ export const operations = [
     http: 'POST /api/resources/check',
     right: ['manage', 'resources'],
     audit: false,
-    answer: (input, { invoke, caller }) =>
+    handleHttp: (input, { invoke, caller }) =>
       invoke(diff, toSources(input, caller)).then((): readonly DocumentError[] => [], toDocumentErrors),
   }),
   defineOperation({
@@ -149,7 +155,7 @@ export const operations = [
     http: 'POST /api/resources/test',
     // Needs `manage`, because a test sends secrets to the servers that the documents name, as `apply` does.
     right: ['manage', 'resources'],
-    answer: (input, { invoke, caller }) => invoke(test, toSources(input, caller), { timeoutMs: 30_000 }),
+    handleHttp: (input, { invoke, caller }) => invoke(test, toSources(input, caller), { timeoutMs: 30_000 }),
     relay: (sources, request) => request.call(sanitizeSources(sources)),
     commands: ['bridge test'],
   }),
@@ -160,7 +166,7 @@ export const operations = [
     wire: get,
     tenants: getOfTenant,
     http: 'GET /api/resources',
-    answer: async ({ after = '', limit: rowsMax, ...query }, { invoke }) => {
+    handleHttp: async ({ after = '', limit: rowsMax, ...query }, { invoke }) => {
       const remaining = (await invoke(get, query)).filter(({ id }) => id > after);
       return takeRows(
         remaining.toSorted((left, right) => (left.id < right.id ? -1 : 1)),
@@ -181,7 +187,7 @@ export const operations = [
     input: fields({ filter, limit }),
     wire: history,
     http: 'GET /api/resources/history',
-    answer: async ({ limit: rowsMax, ...query }, { invoke }) =>
+    handleHttp: async ({ limit: rowsMax, ...query }, { invoke }) =>
       takeRows((await invoke(history, query)).toReversed(), rowsMax),
     cli: {
       usage: 'history [resource] [name]',
@@ -201,7 +207,7 @@ export const operations = [
     wire: rollback,
     http: 'POST /api/resources/rollback',
     audit: ['filter'],
-    answer: (input, request) => commit(request, rollback, input, input.yes),
+    handleHttp: (input, request) => commit(request, rollback, input, input.yes),
     relay: (input, request) => commit(request, rollback, input, isConfirmed(input)),
     cli: {
       usage: 'rollback [resource] [name]',
@@ -234,7 +240,7 @@ export const operations = [
     http: 'POST /api/resources/delete',
     audit: ['ids'],
     recorded: { isCommit: true, isBare: true },
-    answer: (input, request) => commit(request, remove, toDeletion(input.ids, input), input.yes),
+    handleHttp: (input, request) => commit(request, remove, toDeletion(input.ids, input), input.yes),
     relay: (deletion, request) => commit(request, remove, toDeletion(toIds(deletion), deletion), isConfirmed(deletion)),
     cli: {
       usage: 'delete [resource...]',
@@ -338,7 +344,10 @@ function toDocumentErrors(error: unknown): readonly DocumentError[] {
   }));
 }
 
-async function readFiles(input: Files, { variable, terminal }: CommandRuntime): Promise<readonly ResourceSource[]> {
+async function readFiles(
+  input: Files,
+  { readEnv: variable, terminal }: CommandRuntime,
+): Promise<readonly ResourceSource[]> {
   const [{ readResourceFiles }, { findYamlWarnings }] = await Promise.all([
     import('./api/resource-files.js'),
     import('../../config/yaml-warnings.js'),

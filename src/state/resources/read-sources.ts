@@ -48,18 +48,18 @@ export const textLengthMax = 4_000_000;
 /** Limit on the errors collected. Nobody reads more, and locating each one costs a search of its file. */
 const errorsMax = 1000;
 
-/** Splits files into documents and reads their common fields. Throws `too-large` beyond the limits in `reading`. */
+/** Splits files into documents and reads their common fields. Throws `too-large` beyond the limits in `context`. */
 export async function readSources(
   sources: readonly ResourceSource[],
   digest: Digest,
-  reading: ReadContext = {},
+  context: ReadContext = {},
 ): Promise<ReadSources> {
   const result: ReadSources = { drafts: new Map(), faults: [] };
   for (const source of sources) {
     if (result.faults.length >= errorsMax) break;
     const countBefore = result.drafts.size + result.faults.length;
     const isTooLong = source.text.length > textLengthMax;
-    if (!isTooLong) await readSource(source, digest, result, reading);
+    if (!isTooLong) await readSource(source, digest, result, context);
     if (result.drafts.size + result.faults.length > countBefore) continue;
     const message = isTooLong
       ? `the file has more than ${textLengthMax} characters: divide it`
@@ -73,10 +73,10 @@ async function readSource(
   input: ResourceSource,
   digest: Digest,
   { drafts, faults }: ReadSources,
-  reading: ReadContext,
+  context: ReadContext,
 ): Promise<void> {
   const { file, files = {}, tenant } = input;
-  for await (const document of documentsOf(input, reading)) {
+  for await (const document of documentsOf(input, context)) {
     if (faults.length >= errorsMax) return;
     const { contents } = document.tree;
     const syntaxError = document.findError();
@@ -89,20 +89,20 @@ async function readSource(
       continue;
     }
     if (contents === null || document.isEmpty) continue;
-    const { line: contentLine, column } = document.placeAt(contents.range[0]);
-    await reading.pause?.();
+    const { line: contentLine, column } = document.positionAt(contents.range[0]);
+    await context.pause?.();
     // Cut from the beginning of the first line of content to the end of the document. `linesAbove` counts the comment
     // lines that are included above the content.
     const { source, linesAbove } = cutSource(document, tenant, contents.range[0] - column + 1, contents.range[2]);
     const line = contentLine - linesAbove;
     try {
       const work = toResource(document, source, { files, tenant }, digest);
-      const resource = await finishWithPauses(work, reading.pause);
+      const resource = await finishWithPauses(work, context.pause);
       const first = drafts.get(resource.id);
       if (first !== undefined) throw invalid(`name: ${resource.id} is also at ${first.file}:${first.line}`);
       drafts.set(resource.id, { resource, file, line });
     } catch (error) {
-      const found = await locate(source, error, reading);
+      const found = await locate(source, error, context);
       faults.push(...toFileErrors({ file, line }, found));
     }
   }
@@ -151,21 +151,23 @@ function* toResource(
   const files = pickFiles(document, attachedFiles, sourceTenant);
   // The fields are read in two forms: parsed, and with each scalar as the string that its author typed, so that `0123`
   // stays `'0123'`.
-  const { value, typed } = yield* document.valuesInSlices();
+  const { value: parsedValues, asWritten: rawStrings } = yield* document.valuesInSlices();
   yield;
-  const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) => readField(typed, one));
-  if (kind === undefined || name === undefined) rejectMiscapitalizedFields(Object.keys(typed ?? {}));
+  const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) =>
+    readField(rawStrings, one),
+  );
+  if (kind === undefined || name === undefined) rejectMiscapitalizedFields(Object.keys(rawStrings ?? {}));
   if (!isName(kind)) throw optionError('kind', 'give the kind of the document, such as rule', kind);
   if (!isName(name)) throw optionError('name', 'give up to 100 letters, digits, ".", "_", "@" or "-"', name);
-  const names = { kind, name, tenant: readField(typed, 'tenant') };
+  const names = { kind, name, tenant: readField(rawStrings, 'tenant') };
   checkTenant(names, sourceTenant);
-  if (sourceTenant !== undefined && readField(typed, 'nodes') !== undefined) {
+  if (sourceTenant !== undefined && readField(rawStrings, 'nodes') !== undefined) {
     throw invalid('nodes: only the operator of the cluster selects nodes');
   }
   const id = toResourceId(names, sourceTenant);
-  const hasVariables = usesVariables(id, typed);
+  const hasVariables = usesVariables(id, rawStrings);
   const parts: string[] = [];
-  for (const fields of [value, typed]) {
+  for (const fields of [parsedValues, rawStrings]) {
     yield;
     parts.push(JSON.stringify(kindFields(fields)));
   }

@@ -19,7 +19,7 @@ import type {
 import { locateError, namesTenant } from './api/open-document.js';
 import { type Digest, type Draft, toFileErrors, readSources, combineErrors, textLengthMax } from './read-sources.js';
 import { checkInCluster } from './resource-checker.js';
-import { headPath, type IsErased, type LogWrites, type ResourceLog, type Sealing } from './resource-log.js';
+import { headPath, type IsErased, type LogWrites, type ResourceLog, type Encryption } from './resource-log.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import { sortByNeeds } from './sort-by-needs.js';
 import {
@@ -49,7 +49,7 @@ import { compareBefore } from './compare-before.js';
 import { checkPlainRollback, toPasswordFile } from './plain-rollback.js';
 import { changesToMarkers, findNewTenants } from './tenants/deleted-tenants.js';
 import { preservePhases, ownerOf, refuseRemoving, withoutTenant } from './tenants/tenant-phases.js';
-import { findLosses, isInGrace, type LossDeps, withPurges } from './find-losses.js';
+import { findLosses, isInGracePeriod, type LossDeps, withPurges } from './find-losses.js';
 
 export interface EditorDeps extends LossDeps {
   readonly registry: Registry;
@@ -64,7 +64,7 @@ export interface EditorDeps extends LossDeps {
   /** Returns the field declarations of a built-in kind. */
   readonly findFields: (kind: string) => Field | undefined;
   /** Returns an alphanumeric id that no other writer generates. */
-  readonly unique: () => string;
+  readonly createUniqueId: () => string;
   /**
    * Rejects if one of these new tenants has the name of a deleted one that may have left data, which the new tenant
    * would inherit.
@@ -205,8 +205,8 @@ export class ResourceEditor {
     // Submit the document as its original author did. If its YAML has the field `tenant`, it is submitted as the
     // operator's, because it may also select nodes, which a tenant is not allowed to do. Otherwise it needs the tenant
     // of the account to get the right id.
-    const isNamed = namesTenant(sourceOf(stored));
-    const edit = await this.#check([isNamed ? source : { ...source, tenant }], [stored]);
+    const hasTenantField = namesTenant(sourceOf(stored));
+    const edit = await this.#check([hasTenantField ? source : { ...source, tenant }], [stored]);
     return this.#commit(amend(edit, (given) => given.map((resource) => ({ ...resource, chosenPassword }))));
   }
 
@@ -260,7 +260,7 @@ export class ResourceEditor {
     return this.#commit((log) => {
       const next = new Map(log.resources);
       for (const id of new Set(ids)) {
-        const hasRetainedData = options.purge === true && isInGrace(log, id, this.#deps.clock.wallMs());
+        const hasRetainedData = options.purge === true && isInGracePeriod(log, id, this.#deps.clock.wallMs());
         if (!next.delete(id) && !hasRetainedData) {
           throw new ClusterError('not-found', `there is no resource ${id}: give kind/name`);
         }
@@ -289,11 +289,11 @@ export class ResourceEditor {
    * Re-encrypts the history with the encryption key whose id is `key`, as a commit without changes. If that is already
    * done, it deletes the registry keys that hold the old commits. Resolves with whether it wrote anything.
    */
-  convert(key: string): Promise<boolean> {
-    const { mirror, clock, unique, dataKeys } = this.#deps;
+  reencrypt(key: string): Promise<boolean> {
+    const { mirror, clock, createUniqueId: unique, dataKeys } = this.#deps;
     return this.#serialize(async () => {
       const { log, headRevision } = await mirror.current();
-      if (!log.isSealedWith(key)) {
+      if (!log.isEncryptedWith(key)) {
         const commit = {
           revision: log.revision + 1,
           atMs: clock.wallMs(),
@@ -301,7 +301,10 @@ export class ResourceEditor {
           changes: [],
           resources: [],
         };
-        return this.#write(log.append(commit, unique(), { keys: dataKeys, key, isForAll: true }), headRevision);
+        return this.#write(
+          log.append(commit, unique(), { keys: dataKeys, key, rewritesOldCommits: true }),
+          headRevision,
+        );
       }
       return this.#deleteUnused(headRevision);
     });
@@ -340,11 +343,11 @@ export class ResourceEditor {
   ): Promise<[readonly ResourceSource[], readonly StoredResource[]]> {
     if (!inputSources.some(needsSecrets)) return [inputSources, []];
     const { log } = await this.#deps.mirror.current();
-    const used: StoredResource[] = [];
+    const secretOrigins: StoredResource[] = [];
     const find = async (id: string): Promise<ExistingYaml | undefined> => {
       const resource = log.resources.get(id);
       if (resource === undefined) return undefined;
-      used.push(resource);
+      secretOrigins.push(resource);
       return { stored: sourceOf(resource), shown: await this.show(resource) };
     };
     const readContext = this.#createReadContext();
@@ -352,7 +355,7 @@ export class ResourceEditor {
     for (const one of inputSources) {
       sources.push(needsSecrets(one) ? { ...one, text: await restoreHidden(one, find, readContext) } : one);
     }
-    return [sources, used];
+    return [sources, secretOrigins];
   }
 
   #createReadContext(): ReadContext {
@@ -361,10 +364,10 @@ export class ResourceEditor {
   }
 
   /**
-   * Runs the first phase of a change within the limits on waiting input, and returns its edit. `isApplied` is false if
+   * Runs the first phase of a change within the limits on waiting input, and returns its edit. `willCommit` is false if
    * nothing will be committed, as for `diff` or a dry run.
    */
-  async #prepare(sources: readonly ResourceSource[], isApplied = false): Promise<Edit> {
+  async #prepare(sources: readonly ResourceSource[], willCommit = false): Promise<Edit> {
     const length = sources.reduce((sum, { text }) => sum + text.length, 0);
     const files = sources.flatMap((one) => Object.values(one.files ?? {}));
     const size = files.reduce((sum, { base64 }) => sum + base64.length, length + 1000);
@@ -372,7 +375,7 @@ export class ResourceEditor {
     const lengthLimit = tenant === undefined ? waitingLengthMax.ofOperators : waitingLengthMax.ofTenant;
     const release = this.#backlog.add(tenant ?? '', size, lengthLimit);
     const serialize = tenant === undefined ? this.#longInputQueues.ofOperators : this.#longInputQueues.ofTenants;
-    const prepare = (): Promise<Edit> => this.#prepareNow(sources, isApplied);
+    const prepare = (): Promise<Edit> => this.#prepareNow(sources, willCommit);
     try {
       return await (length <= shortLengthMax ? prepare() : serialize(prepare));
     } finally {
@@ -380,28 +383,32 @@ export class ResourceEditor {
     }
   }
 
-  async #prepareNow(inputSources: readonly ResourceSource[], isApplied: boolean): Promise<Edit> {
+  async #prepareNow(inputSources: readonly ResourceSource[], willCommit: boolean): Promise<Edit> {
     const { mirror, passwords } = this.#deps;
-    const [restored, used] = await this.#withSecrets(inputSources);
+    const [restored, secretOrigins] = await this.#withSecrets(inputSources);
     const sources: ResourceSource[] = [];
     const readContext = this.#createReadContext();
-    const seen = mirror.log.resources;
-    for (const one of restored) sources.push(await hashPasswords(one, seen, passwords, readContext));
+    const resourcesAtHashing = mirror.log.resources;
+    for (const one of restored) sources.push(await hashPasswords(one, resourcesAtHashing, passwords, readContext));
     // Carry over what the YAML does not contain: passwords that users have chosen themselves, and the lifecycle phases
     // of tenants.
-    return amend(await this.#check(sources, used, isApplied), (drafts, current) => [
-      ...keepChosenPasswords(drafts, seen, current),
+    return amend(await this.#check(sources, secretOrigins, willCommit), (drafts, current) => [
+      ...keepChosenPasswords(drafts, resourcesAtHashing, current),
       ...preservePhases(drafts, current),
     ]);
   }
 
   /**
-   * Parses and validates the YAML files, and returns their edit. `used` are the stored resources from which secrets
+   * Parses and validates the YAML files, and returns their edit. `secretOrigins` are the stored resources from which secrets
    * were copied into the files; the edit fails if one of them has changed since. Warnings are logged only if
-   * `isApplied` is true.
+   * `willCommit` is true.
    */
-  async #check(sources: readonly ResourceSource[], used: readonly StoredResource[], isApplied = false): Promise<Edit> {
-    const { drafts, faults } = await readSources(sources, this.#deps.digest, this.#createReadContext());
+  async #check(
+    sources: readonly ResourceSource[],
+    secretOrigins: readonly StoredResource[],
+    willCommit = false,
+  ): Promise<Edit> {
+    const { drafts, faults: errors } = await readSources(sources, this.#deps.digest, this.#createReadContext());
     // Skip the documents that are unchanged, because they were checked before their commit. Those with `${` are checked
     // again, because an older release may not have checked their placeholders.
     const storedResources = this.#deps.mirror.log.resources;
@@ -414,22 +421,22 @@ export class ResourceEditor {
       const verdict = verdicts.get(id);
       const needs =
         verdict === undefined ? (storedResources.get(id)?.needs ?? []) : [...draft.resource.needs, ...verdict.needs];
-      faults.push(...toFileErrors(draft, verdict?.faults ?? []));
+      errors.push(...toFileErrors(draft, verdict?.faults ?? []));
       checked.set(id, { ...draft.resource, needs });
     }
-    if (faults.length > 0) throw combineErrors(faults);
+    if (errors.length > 0) throw combineErrors(errors);
     if (sources.some(({ tenant }) => tenant !== undefined)) {
       await this.#hashes.rejectCostlyHashes(changed, storedResources);
     }
     if (changed.some(({ id }) => kindOf(id) === 'tenant')) {
       const added = findNewTenants(changed, (await this.#deps.mirror.current()).log.resources);
       await this.#deps.refuseDeleted(added);
-      if (isApplied) await this.#deps.warnOfData(added);
+      if (willCommit) await this.#deps.warnOfData(added);
     }
     const note = `apply ${sources.map(({ file }) => file).join(' ')}`.slice(0, 200);
     return (log) => {
       // If somebody has changed a resource since its secrets were copied, this commit would bring the old ones back.
-      const modified = used.find(({ id, revision }) => log.resources.get(id)?.revision !== revision);
+      const modified = secretOrigins.find(({ id, revision }) => log.resources.get(id)?.revision !== revision);
       if (modified !== undefined) throw new ClusterError('conflict', `${modified.id} has just been changed: try again`);
       return { note, next: checkSet(new Map([...log.resources, ...checked]), drafts), given: [...checked.values()] };
     };
@@ -466,7 +473,7 @@ export class ResourceEditor {
     edit: Edit,
     options: EditOptions | undefined,
   ): Promise<ResourceCommit & Required<Pick<ReturnType<Edit>, 'next' | 'given'>>> {
-    const { mirror, clock, unique, dataKeys } = this.#deps;
+    const { mirror, clock, createUniqueId: unique, dataKeys } = this.#deps;
     const { author, dryRun, purge } = { ...options };
     for (let tries = 0; tries < triesMax; tries += 1) {
       const { log, headRevision } = await mirror.current();
@@ -478,14 +485,23 @@ export class ResourceEditor {
         await this.#administrators.requireAdministrator(author, log.resources, next);
       }
       const planned = { log, next, changes, purged: purge === true ? ids : undefined };
-      const { graces, changes: described } = options ? await findLosses(this.#deps, planned) : { graces: [], changes };
-      const result = { revision: log.revision, changes: withPurges(described, graces), next, given };
-      if (dryRun === true || changes.length + graces.length === 0) return result;
+      const { graces: gracePeriods, changes: described } = options
+        ? await findLosses(this.#deps, planned)
+        : { graces: [], changes };
+      const result = { revision: log.revision, changes: withPurges(described, gracePeriods), next, given };
+      if (dryRun === true || changes.length + gracePeriods.length === 0) return result;
       const revision = log.revision + 1;
       const resources: StoredResource[] = [];
       for (const resource of changes.flatMap(({ id }) => next.get(id) ?? [])) resources.push({ ...resource, revision });
       const writes = log.append(
-        { revision, atMs: clock.wallMs(), note, changes, resources, ...(graces.length > 0 && { graces }) },
+        {
+          revision,
+          atMs: clock.wallMs(),
+          note,
+          changes,
+          resources,
+          ...(gracePeriods.length > 0 && { graces: gracePeriods }),
+        },
         unique(),
         findEncryption(dataKeys),
         isErased,
@@ -497,7 +513,7 @@ export class ResourceEditor {
   }
 
   /**
-   * Writes a commit to the registry, on condition that the head key is still at `revision`. Resolves with false if
+   * Writes a commit to the registry, on condition that the head key is still at `headRevision`. Resolves with false if
    * another writer was faster.
    *
    * The JSON of the commit is split into `parts`. Each takes one transaction, and the last of these also writes the
@@ -506,15 +522,21 @@ export class ResourceEditor {
    * `markers` set or clear the keys that record deleted tenants. Those that do not fit into the last transaction are
    * written first, so that no tenant is deleted without its marker.
    */
-  async #write({ parts, head }: LogWrites, revision: number, markers: readonly RegistryWrite[] = []): Promise<boolean> {
+  async #write(
+    { parts, head }: LogWrites,
+    headRevision: number,
+    markers: readonly RegistryWrite[] = [],
+  ): Promise<boolean> {
     const { registry, mirror } = this.#deps;
     const unused = mirror.findUnused();
-    const calls = parts.map(([path, value]): RegistryWrite[] => [{ type: 'put', path, value }]);
-    calls.at(-1)?.push({ type: 'put', path: headPath, value: head }, ...markers.slice(0, markersMax));
-    for (let at = markersMax; at < markers.length; at += markersMax) calls.unshift(markers.slice(at, at + markersMax));
-    for (const writes of calls) {
+    const transactions = parts.map(([path, value]): RegistryWrite[] => [{ type: 'put', path, value }]);
+    transactions.at(-1)?.push({ type: 'put', path: headPath, value: head }, ...markers.slice(0, markersMax));
+    for (let at = markersMax; at < markers.length; at += markersMax) {
+      transactions.unshift(markers.slice(at, at + markersMax));
+    }
+    for (const writes of transactions) {
       const { committed } = await registry.commit({
-        conditions: [{ path: headPath, revision }],
+        conditions: [{ path: headPath, revision: headRevision }],
         writes: [...writes, ...takeDeletions(unused)],
       });
       if (!committed) return false;
@@ -535,8 +557,8 @@ function amend(
   };
 }
 
-function findEncryption(keys: DataKeys): Sealing | undefined {
-  const key = keys.choice?.keyToWrite();
+function findEncryption(keys: DataKeys): Encryption | undefined {
+  const key = keys.keyChoice?.keyToWrite();
   return key === undefined ? undefined : { keys, key };
 }
 

@@ -56,13 +56,13 @@ export interface LogWrites {
 }
 
 /** How `append` encrypts commits. */
-export interface Sealing {
+export interface Encryption {
   /** The node's encryption keys. `seal` encrypts a string with one of them. */
   readonly keys: Pick<DataKeys, 'seal'>;
   /** The id of the encryption key to use. */
   readonly key: string;
   /** If true, the stored commits that have another encryption key, or none, are rewritten too. */
-  readonly isForAll?: boolean;
+  readonly rewritesOldCommits?: boolean;
 }
 
 /** Whether the resource with this id is to be erased from the history. */
@@ -72,7 +72,7 @@ export type IsErased = (id: string) => boolean;
  * The newest head format, written only if a commit is encrypted. A node of an older release rejects it: that node keeps
  * running the resources that it has, and writes nothing.
  */
-const format = 2;
+const newestFormat = 2;
 /**
  * Characters of a commit in one registry key. That is at most 300 KB in UTF-8, which every backend accepts by default.
  */
@@ -119,19 +119,19 @@ export class ResourceLog {
    * Parses a log from registry keys, and reuses the commits that this log already has. Throws `incompatible` or
    * `damaged`.
    */
-  read(keys: ReadonlyMap<string, string>, dataKeys?: Pick<DataKeys, 'open'>): ResourceLog {
-    const text = keys.get(headPath);
+  read(valuesByPath: ReadonlyMap<string, string>, dataKeys?: Pick<DataKeys, 'open'>): ResourceLog {
+    const text = valuesByPath.get(headPath);
     if (text === undefined) return new ResourceLog();
-    const cached = new Map(this.#storedCommits.map((named) => [named.id, named]));
+    const cached = new Map(this.#storedCommits.map((stored) => [stored.id, stored]));
     try {
       const head: { format: number; commits: readonly CommitRef[] } = JSON.parse(text);
-      if (head.format > format) {
+      if (head.format > newestFormat) {
         throw new ClusterError(
           'incompatible',
           `the resources have format ${head.format}: update scalebus on this node`,
         );
       }
-      return new ResourceLog(head.commits.map((name) => cached.get(name.id) ?? readCommit(name, keys, dataKeys)));
+      return new ResourceLog(head.commits.map((ref) => cached.get(ref.id) ?? readCommit(ref, valuesByPath, dataKeys)));
     } catch (cause) {
       if (cause instanceof ClusterError) throw cause;
       const advice = `restore them, or delete ${headPath} and apply all files again`;
@@ -140,28 +140,28 @@ export class ResourceLog {
   }
 
   /** Whether every commit is encrypted with this key. */
-  isSealedWith(key: string): boolean {
-    return this.#storedCommits.every((named) => named.key === key);
+  isEncryptedWith(key: string): boolean {
+    return this.#storedCommits.every((stored) => stored.key === key);
   }
 
   /**
-   * Returns the writes that append a commit. `unique` keeps their paths apart from those of a concurrent writer. The
+   * Returns the writes that append a commit. `uniqueId` keeps their paths apart from those of a concurrent writer. The
    * resources that `isErased` selects are removed from all earlier commits.
    */
-  append(commit: LogCommit, unique: string, sealing?: Sealing, isErased: IsErased = () => false): LogWrites {
+  append(commit: LogCommit, uniqueId: string, encryption?: Encryption, isErased: IsErased = () => false): LogWrites {
     const parts: [string, string][] = [];
     const store = (id: string, stored: LogCommit): CommitRef => {
       const json = JSON.stringify(stored);
-      const chunks = splitIntoParts(sealing?.keys.seal(sealing.key, json, placeOf(id)) ?? json);
+      const chunks = splitIntoParts(encryption?.keys.seal(encryption.key, json, encryptionContextOf(id)) ?? json);
       for (const [index, text] of chunks.entries()) parts.push([partPath(id, index), text]);
-      return { id, parts: chunks.length, key: sealing?.key };
+      return { id, parts: chunks.length, key: encryption?.key };
     };
-    const id = `${commit.revision}-${unique}`;
+    const id = `${commit.revision}-${uniqueId}`;
     const mergedCount = this.#countCommitsToMerge();
-    const commits = this.#storedCommits.slice(mergedCount).map(({ commit: stored, ...name }, index): CommitRef => {
+    const commits = this.#storedCommits.slice(mergedCount).map(({ commit: stored, ...ref }, index): CommitRef => {
       const remaining = eraseFrom(stored, isErased);
-      const isSame = remaining === stored && (sealing?.isForAll !== true || name.key === sealing.key);
-      return isSame ? name : store(`${id}-${index}`, remaining);
+      const isSame = remaining === stored && (encryption?.rewritesOldCommits !== true || ref.key === encryption.key);
+      return isSame ? ref : store(`${id}-${index}`, remaining);
     });
     // Replace the merged commits with one base commit that has all resources at that revision, and the grace periods
     // that are still running.
@@ -179,7 +179,7 @@ export class ResourceLog {
     }
     commits.push(store(id, commit));
     const isPlain = commits.every(({ key }) => key === undefined);
-    return { parts, head: JSON.stringify({ format: isPlain ? 1 : format, commits }) };
+    return { parts, head: JSON.stringify({ format: isPlain ? 1 : newestFormat, commits }) };
   }
 
   /**
@@ -240,18 +240,18 @@ function partPath(id: string, index: number): string {
  * Returns the string to which the encryption of a commit is bound. Decrypting needs the same string, so the ciphertext
  * of one commit cannot pass for another's.
  */
-function placeOf(id: string): string {
+function encryptionContextOf(id: string): string {
   return `commit ${id} of the resources`;
 }
 
 function readCommit(
   { id, parts, key }: CommitRef,
-  keys: ReadonlyMap<string, string>,
+  valuesByPath: ReadonlyMap<string, string>,
   dataKeys?: Pick<DataKeys, 'open'>,
 ): StoredCommit {
   let text = '';
   for (let index = 0; index < parts; index += 1) {
-    const part = keys.get(partPath(id, index));
+    const part = valuesByPath.get(partPath(id, index));
     if (part === undefined) throw new RangeError(`${partPath(id, index)} is missing`);
     text += part;
   }
@@ -259,7 +259,7 @@ function readCommit(
     id,
     parts,
     key,
-    commit: JSON.parse(key === undefined ? text : must(dataKeys, 'data keys').open(text, placeOf(id))),
+    commit: JSON.parse(key === undefined ? text : must(dataKeys, 'data keys').open(text, encryptionContextOf(id))),
   };
 }
 

@@ -107,10 +107,10 @@ export class ResourceMirror {
    * Whether both the registry and the local disk have only commits that are encrypted with this key. Rejects with
    * `fault` if that is set.
    */
-  async isSealedWith(key: string): Promise<boolean> {
+  async isEncryptedWith(key: string): Promise<boolean> {
     await this.#saving;
     if (this.#error !== undefined) throw this.#error;
-    return this.#seenRevision >= 0 && this.#log.isSealedWith(key) && this.findUnused().length === 0;
+    return this.#seenRevision >= 0 && this.#log.isEncryptedWith(key) && this.findUnused().length === 0;
   }
 
   /** Returns the registry keys of parts that the log does not need, or none while the log may be stale. */

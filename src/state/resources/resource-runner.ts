@@ -25,7 +25,7 @@ export interface RunnerDeps {
    * Ids of resources that nobody deleted, but that are missing from a new registry. They stop without losing their
    * data.
    */
-  readonly forgotten: ReadonlySet<string>;
+  readonly missingFromNewRegistry: ReadonlySet<string>;
   readonly target: () => { readonly revision: number; readonly resources: ResourceSet };
 }
 
@@ -162,9 +162,9 @@ export class ResourceRunner {
 
   /** Returns the resources in the order of this pass. Removed ones come first, to free their ports and names. */
   #plan(resources: ResourceSet): readonly LocalResource[] {
-    const { self, clock, logger, findKind, forgotten } = this.#deps;
-    // `onLate` is called when the code of a kind finishes after its timeout.
-    const deps = { clock, logger, missingFromNewRegistry: forgotten, onLate: () => void this.refresh() };
+    const { self, clock, logger, findKind, missingFromNewRegistry: forgotten } = this.#deps;
+    // `onLateCompletion` is called when the code of a kind finishes after its timeout.
+    const deps = { clock, logger, missingFromNewRegistry: forgotten, onLateCompletion: () => void this.refresh() };
     const selected: [string, LocalResource][] = [];
     for (const [id, resource] of resources) {
       if (!isSelected(resource, self)) continue;

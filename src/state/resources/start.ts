@@ -43,7 +43,7 @@ import { hostOf } from '../../host/host-of.js';
 import { isIsolated } from '../../host/isolated.js';
 import { followGraces } from './follow-graces.js';
 import { dataOwnersOf } from '../../host/data-owners.js';
-import { beforeTag, gracesTag, variablesTag } from './api/legacy-routing.js';
+import { beforeTag, gracePeriodsTag, variablesTag } from './api/legacy-routing.js';
 
 /** The node options that the resources feature reads. */
 export interface ResourcesHostOptions {
@@ -66,7 +66,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   checkRunning(node);
   const findCommitMs = (): number | undefined => mirror.log.commits.at(-1)?.atMs;
   const kinds = new Map(await node.createKinds({ exists: (id) => mirror.log.resources.has(id), findCommitMs }));
-  const documents = await node.loadDocumentKinds();
+  const kindDeclarations = await node.loadDocumentKinds();
   checkRunning(node);
   const { startup, parts } = node;
   const { clock, logger, storage } = parts;
@@ -78,23 +78,23 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
    * Ids of the rules and bridges that nobody deleted, but that are missing from a recreated registry. They stop without
    * losing their data.
    */
-  const forgotten = new Set<string>();
-  const runner = new ResourceRunner({ ...checkerDeps, startup, forgotten, target: () => mirror.log });
+  const missingFromNewRegistry = new Set<string>();
+  const runner = new ResourceRunner({ ...checkerDeps, startup, missingFromNewRegistry, target: () => mirror.log });
   const random = parts.random.fork('resources');
   const createUniqueId = (): string => digest(`${node.name} ${node.epoch} ${random.below(2 ** 30)}`).slice(0, 12);
-  const findFields = (kind: string): Field | undefined => documents.get(kind)?.fields;
+  const findFields = (kind: string): Field | undefined => kindDeclarations.get(kind)?.fields;
   const editor = new ResourceEditor({
     ...checkerDeps,
     registry,
     mirror,
     digest,
-    unique: createUniqueId,
+    createUniqueId: createUniqueId,
     findFields,
     // A grace period delays the deletion of data after a commit, so that the commit can be undone. It needs disk space,
     // and support on every node.
-    allKeepGraces: () =>
+    canUndoLosses: () =>
       !dataOwnersOf(node).isDiskLow() &&
-      findMissingCapability(node.rpc.instances(resourceContract), byTag(gracesTag)).length === 0,
+      findMissingCapability(node.rpc.instances(resourceContract), byTag(gracePeriodsTag)).length === 0,
     // These two keep a new tenant from silently inheriting the data of a deleted tenant with the same name.
     refuseDeleted: (tenants) => refuseDeleted(node, tenants),
     warnOfData: (tenants) => warnOfData(node, tenants),
@@ -121,10 +121,10 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   // A device report is acknowledged only when every rule and bridge that selects it (its *sinks*) has it. So a deleted
   // rule or bridge must be removed from the list of sinks, or reports would wait for it forever.
   const sinks = durablePublisherOf(node);
-  if (sinks !== undefined) unlistDeleted(mirror, sinks, forgotten);
-  followSecrets(node, mirror, editor);
+  if (sinks !== undefined) unlistDeleted(mirror, sinks, missingFromNewRegistry);
+  connectEncryption(node, mirror, editor);
   startup.listen(refresh);
-  runner.changes.add(() => showMetrics(node, runner));
+  runner.changes.add(() => updateMetrics(node, runner));
   const tenantDeps = { host: node, mirror, runner, editor };
   const usage = new UsageRecorder(tenantDeps);
   serve({ node, runner, mirror }, editor, checkerDeps, new NodeTenants(tenantDeps, digest));
@@ -153,15 +153,15 @@ async function startRunning({ startup }: HostNode, mirror: ResourceMirror, runne
  * Connects the resources to the keys that encrypt stored secrets (*data keys*). When a key is rotated, the stored
  * resources are re-encrypted. Without a key, a warning is logged if a resource contains a secret.
  */
-function followSecrets(node: HostNode, mirror: ResourceMirror, editor: ResourceEditor): void {
+function connectEncryption(node: HostNode, mirror: ResourceMirror, editor: ResourceEditor): void {
   const { clock, logger } = node.parts;
   const dataKeys = dataKeysOf(node);
-  dataKeys.holders.add({ isConverted: (key) => mirror.isSealedWith(key), convert: (key) => editor.convert(key) });
+  dataKeys.holders.add({ isConverted: (key) => mirror.isEncryptedWith(key), convert: (key) => editor.reencrypt(key) });
   const search = createSecretSearch({ keys: dataKeys, clock, show: (resource) => editor.show(resource) });
   mirror.changes.add(() => {
     const [key] = dataKeys.ids;
     // The first key is the current one. Report commits that are not encrypted with it, so that they get re-encrypted.
-    if (key !== undefined && !mirror.log.isSealedWith(key)) dataKeys.oldValueListeners.tell();
+    if (key !== undefined && !mirror.log.isEncryptedWith(key)) dataKeys.oldValueListeners.tell();
     search(mirror.log.resources).catch((error: unknown) =>
       logger.debug('a resource was not searched for secrets', { error }),
     );
@@ -217,9 +217,14 @@ function createCommands(node: FeatureHost<ResourcesHostOptions>, editor: Resourc
  * file paths and sign JavaScript files with this node's secret `codeKey`, and a remote caller must be able to do
  * neither.
  */
-function serve(sources: ReportSources, editor: ResourceEditor, checkerDeps: CheckerDeps, tenants: NodeTenants): void {
-  const node = hostOf(sources.node);
-  healthOf(node).addCheck(() => findFailures(sources), 'resource');
+function serve(
+  reportDeps: ReportSources,
+  editor: ResourceEditor,
+  checkerDeps: CheckerDeps,
+  tenants: NodeTenants,
+): void {
+  const node = hostOf(reportDeps.node);
+  healthOf(node).addCheck(() => findFailures(reportDeps), 'resource');
   const client = node.rpc.client(resourceContract);
   const tests = new ConnectionTests({
     ...checkerDeps,
@@ -236,8 +241,8 @@ function serve(sources: ReportSources, editor: ResourceEditor, checkerDeps: Chec
       rollback: (request, { headers }) =>
         editor.rollback(request.revision, request.filter, toOptions(request, headers[authorHeader])),
       delete: (deletion, { headers }) => editor.delete(toIds(deletion), toOptions(deletion, headers[authorHeader])),
-      status: (query) => (query.tenant === undefined ? collectReports(node, query) : awaitNewest(sources, query)),
-      report: (query) => reportHere(sources, query),
+      status: (query) => (query.tenant === undefined ? collectReports(node, query) : awaitNewest(reportDeps, query)),
+      report: (query) => reportHere(reportDeps, query),
       check: (resources) => checkHere(checkerDeps, resources),
       test: async (given) => tests.test(await editor.readDrafts(given)),
       testHere: (draft) => tests.testHere(draft),
@@ -257,7 +262,7 @@ function serve(sources: ReportSources, editor: ResourceEditor, checkerDeps: Chec
       auditHere: ({ name, search, limit }) => auditOf(node).read(search, limit, name),
     },
     // The tags announce what this release supports, so that other nodes can detect older releases.
-    { id: 'node', tags: { [variablesTag]: 'yes', [tenantsTag]: 'yes', [beforeTag]: 'yes', [gracesTag]: 'yes' } },
+    { id: 'node', tags: { [variablesTag]: 'yes', [tenantsTag]: 'yes', [beforeTag]: 'yes', [gracePeriodsTag]: 'yes' } },
   );
 }
 
@@ -265,7 +270,7 @@ function toOptions(request: unknown, author: string | undefined): EditOptions {
   return { ...readCommitOptions(request), author };
 }
 
-function showMetrics({ parts: { metrics } }: HostNode, runner: ResourceRunner): void {
+function updateMetrics({ parts: { metrics } }: HostNode, runner: ResourceRunner): void {
   resourceMetrics.revision.in(metrics).set(runner.revision);
   const states = runner.states();
   for (const state of ['starting', 'ready', 'failed', 'unused']) {

@@ -5,7 +5,7 @@
  * `isLocal`, the console calls only its own node, because an older node would ignore part of the input.
  */
 import { toOwnName, stripTenantPrefixes } from '../../base/tenant-names.js';
-import { withRealCommit } from '../../host/operations/audit-rule.js';
+import { withFullCommit } from '../../host/operations/audit-rule.js';
 import type { TenantCall } from '../../host/operations/tenant-call.js';
 import type {
   NodeReport,
@@ -126,9 +126,9 @@ function requireClusterId(tenant: string, shortId: string): string {
 /** Converts a commit to the tenant's view. The revision counts the commits of all tenants, so it is reported as 0. */
 function toTenantCommit(commit: ResourceCommit, tenant: string): ResourceCommit {
   const warnings = commit.warnings && { warnings: toTenantRows(commit.warnings, tenant) };
-  // The audit log is for the operator, and needs the real revision and ids. `withRealCommit` remembers the original
+  // The audit log is for the operator, and needs the real revision and ids. `withFullCommit` remembers the original
   // commit for it, and returns only the tenant's view.
-  return withRealCommit(
+  return withFullCommit(
     {
       revision: 0,
       changes: toTenantChanges(commit.changes, tenant),

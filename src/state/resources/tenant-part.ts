@@ -15,20 +15,20 @@ import { ledgerOf } from './tenants/usage-ledger.js';
  * It calls `search.shared(itemType, tenant, remove)` for each item. Only `tenant remove` calls `remove`. *Shared* means
  * that other nodes may report the same item, so the counts of the nodes are not summed.
  */
-export function extend(host: FeatureHost): TenantPart {
+export function createExtension(host: FeatureHost): TenantPart {
   return async (search) => {
     const [ledger, audit] = [ledgerOf(host), auditOf(host)];
     for (const tenant of audit.listTenants()) {
       // `detachTenant` retains the entries, but only the operator can read them afterwards.
-      search.shared('views of the audit log', tenant, () => audit.detachTenant(tenant));
+      search.reportShared('views of the audit log', tenant, () => audit.detachTenant(tenant));
     }
     await visitInTurns(host.parts.clock, search.tenants, (tenant) => {
-      for (const row of ledger.read(tenant)) search.shared('days of usage', tenant, () => ledger.remove(row));
+      for (const row of ledger.read(tenant)) search.reportShared('days of usage', tenant, () => ledger.remove(row));
     });
     // Leftover tokens would become valid again for a later account with the same name and key.
     const registryApi = host.api(registry);
     await visitInTurns(host.parts.clock, (await registryApi.list(tokensPath)).entries, ({ path, value }) =>
-      search.shared('API tokens', findOwner(value), () => registryApi.delete(path)),
+      search.reportShared('API tokens', findOwner(value), () => registryApi.delete(path)),
     );
   };
 }

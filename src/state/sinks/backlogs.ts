@@ -135,7 +135,7 @@ export class Backlogs {
    * Appends an event to the backlog of a sink. Returns `undefined` if the backlog is not open, in which case the event
    * must wait.
    */
-  send(id: string, { event, key, untilMs }: Delivery, isOnBeat: boolean): Promise<unknown> | undefined {
+  send(id: string, { event, key, untilMs }: Delivery, hasWaitedForBatch: boolean): Promise<unknown> | undefined {
     const { list, streams } = this.#deps;
     const stream = sinkIdToBacklog(id);
     if (!this.#isOpen(id)) return undefined;
@@ -146,7 +146,7 @@ export class Backlogs {
       const details = { reason: 'backlog' };
       return Promise.reject(new ClusterError('disk-full', `its backlog, the stream ${stream}, is full`, { details }));
     }
-    return streams.append(stream, event, isOnBeat, key).then(() => {
+    return streams.append(stream, event, hasWaitedForBatch, key).then(() => {
       // If the backlog started to close during the append, the leader's last read may have missed this record. Fail, so
       // that the queue retries with the same id.
       if (list.isFresh && this.#isOpen(id)) return undefined;
@@ -262,8 +262,8 @@ export class Backlogs {
     while (clock.now() < untilMs && this.#isCurrent(id, drain)) {
       const isFreshRead = drain.batch === undefined;
       const batch = drain.batch ?? (await streams.read(stream, drain.eventsMax));
-      const { indexes, cause } = await deliver(id, batch.events);
-      const unaccepted = new Set(indexes);
+      const { indexes: unacceptedIndexes, cause } = await deliver(id, batch.events);
+      const unaccepted = new Set(unacceptedIndexes);
       drain.cause = cause;
       drain.batch =
         unaccepted.size === 0 ? undefined : { ...batch, events: batch.events.filter((_, at) => unaccepted.has(at)) };

@@ -11,7 +11,7 @@ export const beatMs = 20;
  */
 export const beatMsMax: number = 16 * beatMs;
 /** A batch with this many reports is flushed at the end of the event loop turn, without waiting for the next beat. */
-const eventsMax = 128;
+const batchReportsMax = 128;
 /**
  * Pending reports are counted by the period in which they arrived, and only those of the current and the previous
  * period turn batching on. Otherwise a single report that waits for a stuck sink would keep batching on, and delay all
@@ -27,11 +27,11 @@ const busySampleWeight = 1 / 4;
 const busySampleMsMax = 2 * beatMsMax;
 
 /** Counts the pending reports that arrived in one period. A period also ends when a batch is flushed. */
-class OpenEvents {
+class PendingReports {
   readonly sinceMs: number;
   count = 0;
   /** Called once, when the next of these reports gets its outcome. */
-  onFirstEnd: (() => void) | undefined;
+  onNextOutcome: (() => void) | undefined;
 
   constructor(sinceMs: number) {
     this.sinceMs = sinceMs;
@@ -39,8 +39,8 @@ class OpenEvents {
 
   readonly end = (): void => {
     this.count -= 1;
-    this.onFirstEnd?.();
-    this.onFirstEnd = undefined;
+    this.onNextOutcome?.();
+    this.onNextOutcome = undefined;
   };
 }
 
@@ -69,8 +69,8 @@ export class Beat {
    * those reports may be waiting for a stuck sink.
    */
   #busyMs = 0;
-  #open = new OpenEvents(-Infinity);
-  #previous = this.#open;
+  #currentPeriod = new PendingReports(-Infinity);
+  #previousPeriod = this.#currentPeriod;
   /** Number of reports that arrived in the current event loop turn. */
   #countInTurn = 0;
   /** Number of reports held since the last flush. */
@@ -88,18 +88,18 @@ export class Beat {
 
   /**
    * Registers a new report. If `isOn` is true afterwards, the caller passes the function that sends the report to
-   * `later`. Returns a function that MUST be called when the report has its outcome.
+   * `atNextBeat`. Returns a function that MUST be called when the report has its outcome.
    */
   begin(): () => void {
     if (this.#countInTurn === 0) this.#beginTurn();
-    this.#open.count += 1;
+    this.#currentPeriod.count += 1;
     this.#countInTurn += 1;
     if (this.#isOn) this.#heldCount += 1;
-    return this.#open.end;
+    return this.#currentPeriod.end;
   }
 
   /** Runs a function at the next beat, once. */
-  readonly later = (run: () => void): void => {
+  readonly atNextBeat = (run: () => void): void => {
     this.#pendingCallbacks.add(run);
   };
 
@@ -107,20 +107,20 @@ export class Beat {
   #beginTurn(): void {
     const now = this.#clock.now();
     this.#clock.afterTurn(this.#endTurn);
-    if (!this.#isOn && now - this.#open.sinceMs >= periodMs) this.#beginPeriod(now);
-    const previousCount = now - this.#previous.sinceMs < 2 * periodMs ? this.#previous.count : 0;
-    if (!this.#isOn && this.#open.count + previousCount > 0) this.#scheduleBeat();
+    if (!this.#isOn && now - this.#currentPeriod.sinceMs >= periodMs) this.#beginPeriod(now);
+    const previousCount = now - this.#previousPeriod.sinceMs < 2 * periodMs ? this.#previousPeriod.count : 0;
+    if (!this.#isOn && this.#currentPeriod.count + previousCount > 0) this.#scheduleBeat();
     if (this.#isOn) this.#turnCount += 1;
   }
 
   #beginPeriod(now: number): void {
-    this.#previous = this.#open;
-    this.#open = new OpenEvents(now);
+    this.#previousPeriod = this.#currentPeriod;
+    this.#currentPeriod = new PendingReports(now);
   }
 
   readonly #endTurn = (): void => {
     this.#countInTurn = 0;
-    if (this.#heldCount >= eventsMax) this.#flush();
+    if (this.#heldCount >= batchReportsMax) this.#flush();
   };
 
   /**
@@ -158,7 +158,7 @@ export class Beat {
   #measureBatch(): void {
     const clock = this.#clock;
     const beforeMs = clock.busyMs?.() ?? 0;
-    this.#open.onFirstEnd = () => {
+    this.#currentPeriod.onNextOutcome = () => {
       const sampleMs = Math.min((clock.busyMs?.() ?? 0) - beforeMs, busySampleMsMax);
       this.#busyMs += (sampleMs - this.#busyMs) * busySampleWeight;
     };

@@ -21,7 +21,7 @@ const burstMax = 16;
  * Maximum size of a batch. At this size its fixed cost no longer matters, and a larger one would only block the event
  * loop for longer.
  */
-const eventsMax = 256;
+const batchReportsMax = 256;
 /**
  * Target share of the event loop's time that flushing batches may take. The flush interval is the shortest one that
  * stays within it: if a batch costs 1 ms, the interval is at least 100 ms.
@@ -56,7 +56,7 @@ const sparseGapFactor = 2;
  */
 export class Linger implements SenderPace {
   readonly #clock: Clock;
-  readonly #limitMs: number;
+  readonly #lingerMaxMs: number;
   /**
    * When each sender was last active. After each quiet period, this map replaces `#previousLastActiveMs` and a new one
    * begins, so that silent senders are forgotten without a scan.
@@ -80,7 +80,7 @@ export class Linger implements SenderPace {
   /** When a quiet sender last sent a report. */
   #lastArrivalMs = -Infinity;
   /** When a sender last forced an early flush. */
-  #interruptedMs = -Infinity;
+  #lastEarlyFlushMs = -Infinity;
   /** Lingering is off until this time, after repeated early flushes. */
   #pausedUntilMs = -Infinity;
   /** Moving average of the time between two reports of quiet senders. */
@@ -93,18 +93,20 @@ export class Linger implements SenderPace {
   /** The clock's busy time at the last flush. `undefined` if no sample of the cost is in progress. */
   #busyAtFlushMs: number | undefined;
 
-  constructor(clock: Clock, limitMs: number) {
+  constructor(clock: Clock, lingerMaxMs: number) {
     this.#clock = clock;
-    this.#limitMs = limitMs;
-    this.#gapMs = sparseGapFactor * limitMs;
-    this.#costMs = limitMs * busyShare;
+    this.#lingerMaxMs = lingerMaxMs;
+    this.#gapMs = sparseGapFactor * lingerMaxMs;
+    this.#costMs = lingerMaxMs * busyShare;
   }
 
   /** True if reports arrive often enough for a batch to have more than one. Otherwise waiting would save nothing. */
   get isOn(): boolean {
     const intervalMs = this.#intervalMs;
     const nowMs = this.#clock.now();
-    if (nowMs < this.#pausedUntilMs || nowMs - this.#lastArrivalMs >= quietPeriodFactor * this.#limitMs) return false;
+    if (nowMs < this.#pausedUntilMs || nowMs - this.#lastArrivalMs >= quietPeriodFactor * this.#lingerMaxMs) {
+      return false;
+    }
     return intervalMs > beatMs && this.#gapMs < intervalMs;
   }
 
@@ -112,7 +114,7 @@ export class Linger implements SenderPace {
    * The function with which the bus defers the delivery of a lingering report to live subscribers, by at most `beatMs`.
    * It is `undefined` if reports are too rare for that to save writes.
    */
-  get live(): Linger['later'] | undefined {
+  get live(): Linger['withNextBatch'] | undefined {
     return this.#gapMs < beatMs ? this.#scheduleLive : undefined;
   }
 
@@ -123,10 +125,10 @@ export class Linger implements SenderPace {
     // A sender joins the batch only after a quiet period, and only if lingering is worthwhile.
     if (count === undefined && !(wasQuiet && this.#noteArrival())) return false;
     if (count === burstMax) {
-      this.#interrupt();
+      this.#flushEarly();
       return false;
     }
-    if (this.#heldCount >= eventsMax) this.flush();
+    if (this.#heldCount >= batchReportsMax) this.flush();
     this.#heldCountBySender.set(sender, (count ?? 0) + 1);
     this.#heldCount += 1;
     this.#scheduleFlush();
@@ -136,7 +138,7 @@ export class Linger implements SenderPace {
   /** Records that the sender connected, disconnected or got a command, and so may be waiting. Flushes its reports. */
   hurry(sender: string): void {
     this.#noteActive(sender);
-    if (this.holds(sender)) this.#interrupt();
+    if (this.holds(sender)) this.#flushEarly();
   }
 
   /** Whether a report of the sender is lingering. */
@@ -145,15 +147,18 @@ export class Linger implements SenderPace {
   }
 
   /** Runs a function with the next batch, once. */
-  readonly later = (run: () => void): void => {
+  readonly withNextBatch = (run: () => void): void => {
     this.#sinkCallbacks.add(run);
     this.#scheduleFlush();
   };
 
   /** Call it when a lingering report has its outcome. The first call after a flush samples the cost of that batch. */
-  readonly end = (): void => {
+  readonly recordOutcome = (): void => {
     if (this.#busyAtFlushMs === undefined) return;
-    const busyMs = Math.min((this.#clock.busyMs?.() ?? 0) - this.#busyAtFlushMs, this.#limitMs * costSampleShareMax);
+    const busyMs = Math.min(
+      (this.#clock.busyMs?.() ?? 0) - this.#busyAtFlushMs,
+      this.#lingerMaxMs * costSampleShareMax,
+    );
     this.#costMs += (busyMs - this.#costMs) * costSampleWeight;
     this.#busyAtFlushMs = undefined;
   };
@@ -191,7 +196,7 @@ export class Linger implements SenderPace {
    * still coincide.
    */
   get #intervalMs(): number {
-    let intervalMs = this.#limitMs;
+    let intervalMs = this.#lingerMaxMs;
     while (intervalMs > 2 * beatMs && (intervalMs / 2) * busyShare >= this.#costMs) intervalMs /= 2;
     return intervalMs;
   }
@@ -201,10 +206,10 @@ export class Linger implements SenderPace {
    * the batches would get even smaller than those of `Beat`. So two early flushes within `beatMs` turn lingering off
    * for a while.
    */
-  #interrupt(): void {
+  #flushEarly(): void {
     const nowMs = this.#clock.now();
-    if (nowMs - this.#interruptedMs < beatMs) this.#pausedUntilMs = nowMs + quietPeriodFactor * this.#limitMs;
-    this.#interruptedMs = nowMs;
+    if (nowMs - this.#lastEarlyFlushMs < beatMs) this.#pausedUntilMs = nowMs + quietPeriodFactor * this.#lingerMaxMs;
+    this.#lastEarlyFlushMs = nowMs;
     this.flush();
   }
 
@@ -215,7 +220,7 @@ export class Linger implements SenderPace {
   /** Records the activity of a sender. Returns whether it had been quiet before. */
   #noteActive(sender: string): boolean {
     const nowMs = this.#clock.now();
-    const quietMs = quietPeriodFactor * this.#limitMs;
+    const quietMs = quietPeriodFactor * this.#lingerMaxMs;
     if (nowMs - this.#generationMs > quietMs) {
       [this.#previousLastActiveMs, this.#lastActiveMs, this.#generationMs] = [this.#lastActiveMs, new Map(), nowMs];
     }
@@ -228,9 +233,9 @@ export class Linger implements SenderPace {
   #noteArrival(): boolean {
     const nowMs = this.#clock.now();
     const gapMs = nowMs - this.#lastArrivalMs;
-    const sparseMs = sparseGapFactor * this.#limitMs;
+    const sparseMs = sparseGapFactor * this.#lingerMaxMs;
     this.#gapMs =
-      gapMs > quietPeriodFactor * this.#limitMs ? sparseMs : this.#gapMs + (gapMs - this.#gapMs) * gapSampleWeight;
+      gapMs > quietPeriodFactor * this.#lingerMaxMs ? sparseMs : this.#gapMs + (gapMs - this.#gapMs) * gapSampleWeight;
     this.#lastArrivalMs = nowMs;
     return this.isOn;
   }

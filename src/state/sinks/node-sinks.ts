@@ -148,24 +148,24 @@ export class NodeSinks implements Sinks, SinkDirectory {
     this.#ownSinks = new OwnSinks({
       ...deps,
       self: host.name,
-      isPlain: !isReplicated,
+      isUnreplicated: !isReplicated,
       list,
       newSalt,
-      announce: () => this.#waitForAllNodes(),
+      waitForAllNodes: () => this.#waitForAllNodes(),
       isRemoved: (stream, id) => this.#streamAccess?.streams.isRemoved(stream, id) === true,
     });
     const onRenewed = (): void => (this.#phase.kind === 'stopped' ? undefined : this.#ownSinks.sync());
     this.#lease = new ListLease({ host, list, isReplicated, onRenewed });
-    this.#receiver = new SinkReceiver({ self: host.name, clock, logger, own: this.#ownSinks });
+    this.#receiver = new SinkReceiver({ self: host.name, clock, logger, localSinks: this.#ownSinks });
     this.#sender = new SinkSender({
       host,
       list,
       eventIds,
-      own: this.#ownSinks,
+      localSinks: this.#ownSinks,
       receiver: this.#receiver,
       client: () => this.#client,
       findStreamAccess: () => this.#streamAccess,
-      isBeatOn: () => this.#publisher.isBeatOn,
+      isBatching: () => this.#publisher.isBeatOn,
       explain: (sink) => this.#diagnose(sink),
     });
     const findStopError = () => (this.#phase.kind === 'stopped' ? this.#createStopError() : undefined);
@@ -214,7 +214,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
       );
     });
     // A node without replication starts to register its sinks only now.
-    this.#ownSinks.wake();
+    this.#ownSinks.startRegistering();
     this.#tick();
   }
 
@@ -325,7 +325,7 @@ export class NodeSinks implements Sinks, SinkDirectory {
   async remove(kind: SinkKind, name: string): Promise<void> {
     const id = sinkId({ kind, name });
     // `true` deletes the entries of all nodes, not only that of this one.
-    await this.#ownSinks.end(id, true);
+    await this.#ownSinks.unregister(id, true);
     // A deleted bridge retains its backlog, like its queue. A deleted rule retains it only during the grace period in
     // which the rule can be restored.
     if (kind !== 'rule') return;

@@ -21,8 +21,8 @@ import { type SinkSnapshot, leaseMs, type SinkList } from './sink-list.js';
 
 export interface OwnSinksDeps {
   readonly self: string;
-  /** True if this node runs without replication. It then writes nothing until `wake` is called. */
-  readonly isPlain: boolean;
+  /** True if this node runs without replication. It then writes nothing until `startRegistering` is called. */
+  readonly isUnreplicated: boolean;
   readonly registry: () => Pick<Registry, 'commit' | 'list'>;
   /**
    * This node's cache of the registry's list of sinks. If the registry was lost and recreated, `list.earlier` has the
@@ -34,7 +34,7 @@ export interface OwnSinksDeps {
   /** Returns a random string with which to identify a registry that has no list of sinks yet. */
   readonly newSalt: () => string;
   /** Resolves when no other node can still acknowledge reports by an older list of sinks. */
-  readonly announce: () => Promise<void>;
+  readonly waitForAllNodes: () => Promise<void>;
   /** Returns true if the stream with this id is known to be removed, and no other stream has its name. */
   readonly isRemoved: (stream: string, id: string) => boolean;
 }
@@ -52,7 +52,7 @@ const handOverMs = 10_000;
  */
 const replacedMaxMs = 10_000;
 /**
- * How long a caller waits for a claim or a removal to take effect. It is longer than `leaseMs`, because `announce`
+ * How long a caller waits for a claim or a removal to take effect. It is longer than `leaseMs`, because `waitForAllNodes`
  * waits that long if a node does not respond.
  */
 const waitMaxMs = leaseMs + 2000;
@@ -73,7 +73,7 @@ interface PendingRemoval {
   /** If true, the entries of all nodes are deleted, and otherwise only that of this node. */
   readonly isEverywhere: boolean;
   /** Set if the sink was removed deliberately, so that its awaited entry (see `OwnSinks`) is deleted too. */
-  readonly isWanted?: true;
+  readonly isDeliberate?: true;
   /** The entries stay until this time, on the monotonic clock. 0 means that they are deleted in the next round. */
   readonly dueMs: number;
 }
@@ -85,7 +85,7 @@ interface PendingRemoval {
  * crash, so that reports keep waiting for the sink.
  *
  * Claims and removals are recorded in memory, and written in rounds, one round at a time. If a round fails, a later
- * `sync` retries it. A node without replication writes nothing until `wake` is called.
+ * `sync` retries it. A node without replication writes nothing until `startRegistering` is called.
  *
  * A registry that was lost and recreated lists no sinks, so reports would be acknowledged without them. A node
  * recognizes such a registry by its different *salt*, the random value of the list's root key. It then *carries over*
@@ -127,12 +127,12 @@ export class OwnSinks {
   #isSyncing = false;
   /** If true, the next round compares all entries. Otherwise it checks only the sinks that were claimed or removed. */
   #needsFullSync = false;
-  /** True on a node without replication until `wake` is called. Nothing is written meanwhile. */
+  /** True on a node without replication until `startRegistering` is called. Nothing is written meanwhile. */
   #isDormant: boolean;
 
   constructor(deps: OwnSinksDeps) {
     this.#deps = deps;
-    this.#isDormant = deps.isPlain;
+    this.#isDormant = deps.isUnreplicated;
   }
 
   /** The ids of the sinks that no node waits for, because this node has not started to register them. */
@@ -141,7 +141,7 @@ export class OwnSinks {
   }
 
   /** Starts writing to the registry, beginning with the sinks claimed so far. */
-  wake(): void {
+  startRegistering(): void {
     if (!this.#isDormant) return;
     this.#isDormant = false;
     for (const localSink of this.#localSinks.values()) this.#unwritten.add(localSink);
@@ -155,7 +155,7 @@ export class OwnSinks {
   /** Registers a sink that starts on this node, and returns the handle with which it stops. */
   claim(claim: SinkClaim): Claim {
     const id = sinkId(claim);
-    const { self: node, isPlain } = this.#deps;
+    const { self: node, isUnreplicated: isPlain } = this.#deps;
     const entry = claim.kind === 'stream' ? claim : { ...claim, node, isPlain: isPlain || undefined };
     const localSink = { claim, entry, path: entryToPath(entry) };
     this.#localSinks.set(id, localSink);
@@ -176,14 +176,14 @@ export class OwnSinks {
           this.#removals.set(id, { isEverywhere: false, dueMs: this.#deps.clock.now() + handOverMs });
         }
       },
-      withdraw: async () => (dropClaim() ? this.end(id, false) : undefined),
+      withdraw: async () => (dropClaim() ? this.unregister(id, false) : undefined),
     };
   }
 
   /** Deletes this node's entry of a sink, or with `isEverywhere` all of its entries. */
-  end(id: string, isEverywhere: boolean): Promise<void> {
+  unregister(id: string, isEverywhere: boolean): Promise<void> {
     this.#localSinks.delete(id);
-    if (!this.#isDormant) this.#removals.set(id, { isEverywhere, isWanted: true, dueMs: 0 });
+    if (!this.#isDormant) this.#removals.set(id, { isEverywhere, isDeliberate: true, dueMs: 0 });
     return this.#waitForSync(this.#requestSync());
   }
 
@@ -226,8 +226,8 @@ export class OwnSinks {
     try {
       do {
         waiting = this.#syncWaiters.splice(0);
-        const announced = (await this.#runRound()) ? this.#deps.announce() : Promise.resolve();
-        for (const pending of waiting) void announced.then(pending.resolve);
+        const knownEverywhere = (await this.#runRound()) ? this.#deps.waitForAllNodes() : Promise.resolve();
+        for (const pending of waiting) void knownEverywhere.then(pending.resolve);
       } while (this.#syncWaiters.length > 0);
     } catch (error) {
       this.#syncWaiters.push(...waiting);
@@ -374,7 +374,7 @@ export class OwnSinks {
    * removed the sink deliberately.
    */
   #mustAwait(id: string): boolean {
-    return this.forgotten.has(id) && !this.#abandoned.has(id) && this.#removals.get(id)?.isWanted !== true;
+    return this.forgotten.has(id) && !this.#abandoned.has(id) && this.#removals.get(id)?.isDeliberate !== true;
   }
 
   #isClaimedHere(path: string, entry: SinkEntry): boolean {
@@ -397,7 +397,7 @@ export class OwnSinks {
     // Whether a pending removal covers this entry. An awaited entry is deleted only by a deliberate removal. Any other
     // is deleted if it is this node's, or if the removal is for all nodes.
     const isTargeted =
-      entry.isAwaited === true ? removal?.isWanted === true : removal?.isEverywhere === true || entry.node === self;
+      entry.isAwaited === true ? removal?.isDeliberate === true : removal?.isEverywhere === true || entry.node === self;
     const isRemovalDue = isTargeted && removal !== undefined && removal.dueMs <= clock.now();
     return isRemovalDue || this.lostNodes.has(entry.node ?? '');
   }

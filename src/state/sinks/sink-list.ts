@@ -1,4 +1,4 @@
-import { isNoteTopic, namesNotes } from '../../cluster/bus/followers.js';
+import { isHistoryRecordTopic, namesHistoryTopics } from '../../cluster/bus/followers.js';
 import type { Clock } from '../../base/clock.js';
 import { Listeners } from '../../base/listeners.js';
 import type { Logger } from '../../base/logger.js';
@@ -188,10 +188,10 @@ export class SinkList {
   /** Returns the sinks of a topic. Throws `invalid-topic`. */
   find(topic: string): TopicSinks {
     const match = this.#index.find(topic);
-    if (!isNoteTopic(topic)) return match;
+    if (!isHistoryRecordTopic(topic)) return match;
     // *Note topics* are internal, and carry commands and alarms to a history. As on the bus, only a pattern that names
     // them explicitly matches, and a catch-all pattern does not.
-    return { ...match, sinks: match.sinks.filter(({ patterns }) => patterns.some((text) => namesNotes(text))) };
+    return { ...match, sinks: match.sinks.filter(({ patterns }) => patterns.some((text) => namesHistoryTopics(text))) };
   }
 
   /**

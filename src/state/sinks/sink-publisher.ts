@@ -180,8 +180,8 @@ export class SinkPublisher {
 
   /** Runs a function together with the next batch of reports, so that its writes share that batch. */
   withReports(run: () => void, lingers = false): void {
-    if (lingers && this.linger.isOn) this.linger.later(run);
-    else if (this.#reportBeat.isOn) this.#reportBeat.later(run);
+    if (lingers && this.linger.isOn) this.linger.withNextBatch(run);
+    else if (this.#reportBeat.isOn) this.#reportBeat.atNextBeat(run);
     else this.#deps.host.environment.clock.afterTurn(run);
   }
 
@@ -193,12 +193,12 @@ export class SinkPublisher {
     const { host, list } = this.#deps;
     // Sinks get their events directly, and `bypass` is the bus's interface for that. `audience.isEmpty` says whether a
     // topic has no subscribers apart from them.
-    const { audience } = host.clusterParts.bus.bypass;
+    const { audience: subscribers } = host.clusterParts.bus.bypass;
     // Both numbers only grow, so their sum changes whenever one of them does.
-    const revision = audience.revision + list.changeCount;
+    const revision = subscribers.revision + list.changeCount;
     if (memo.memoRevision !== revision) {
       const found = list.find(topic);
-      memo.onlySinks = audience.isEmpty(topic, found) ? found.sinks : undefined;
+      memo.onlySinks = subscribers.isEmpty(topic, found) ? found.sinks : undefined;
       memo.memoRevision = revision;
     }
     return memo.onlySinks;
@@ -232,7 +232,7 @@ export class SinkPublisher {
     this.#enqueue(fanOut, collector);
     if (!(busResult instanceof Promise)) return collector.recordBusResult(busResult, false);
     busResult.then(
-      (report) => collector.recordBusResult(report, options.level === 'handled'),
+      (confirmation) => collector.recordBusResult(confirmation, options.level === 'handled'),
       (error: unknown) => collector.recordBusError(error),
     );
   }
@@ -267,10 +267,10 @@ export class SinkPublisher {
     const id = eventIds.create(topic, publication.id, list.salt);
     // A program can install the bus hook `onDeliver`, which may change or drop the event for each sink. Without that
     // hook, all sinks share one event object, and the streams encode its value only once.
-    const { viewOf } = clusterParts.bus.bypass;
+    const { viewOf: runDeliverHook } = clusterParts.bus.bypass;
     const shared = { topic, value, headers, source, id };
     const encoded = { bytes: undefined };
-    const hookInput = viewOf && { topic, value, headers, source, captures: noHeaders };
+    const hookInput = runDeliverHook && { topic, value, headers, source, captures: noHeaders };
     return sinks.map((sink) => {
       if (sink.group !== undefined && exceptGroups?.includes(sink.group) === true) return undefined;
       if (hookInput === undefined) {
@@ -278,9 +278,18 @@ export class SinkPublisher {
         delivery.encoded = encoded;
         return delivery;
       }
-      const view = viewOf?.(hookInput, sink.partition === undefined ? list.idOf(sink) : subscriptionId(sink));
-      if (view === undefined) return undefined;
-      const event = { topic: view.topic, value: view.value, headers: view.headers, source: view.source, id };
+      const hookResult = runDeliverHook?.(
+        hookInput,
+        sink.partition === undefined ? list.idOf(sink) : subscriptionId(sink),
+      );
+      if (hookResult === undefined) return undefined;
+      const event = {
+        topic: hookResult.topic,
+        value: hookResult.value,
+        headers: hookResult.headers,
+        source: hookResult.source,
+        id,
+      };
       return new Delivery(event, key, publication.untilMs, done);
     });
   }
@@ -288,17 +297,17 @@ export class SinkPublisher {
   /** Adds an event to a batch. Returns the function that defers its sending, or `undefined` to send it immediately. */
   #joinBatch({ kind, collector }: Publication): FanOut['later'] {
     if (kind === 'lingering-report') {
-      collector.onEnd = this.linger.end;
-      return this.linger.later;
+      collector.onEnd = this.linger.recordOutcome;
+      return this.linger.withNextBatch;
     }
     const ownBeat = kind === 'output' ? this.#outputBeat : this.#reportBeat;
     collector.onEnd = ownBeat.begin();
     const beat = this.#reportBeat.isOn ? this.#reportBeat : ownBeat;
     // A sink's queue preserves order, so sending this event also sends the lingering reports ahead of it. Ordinary
     // subscribers must get those reports before the sinks do, so `flushLive` sends them to these subscribers first.
-    if (beat.isOn) beat.later(this.linger.flushLive);
+    if (beat.isOn) beat.atNextBeat(this.linger.flushLive);
     else this.linger.flushLive();
-    return beat.isOn ? beat.later : undefined;
+    return beat.isOn ? beat.atNextBeat : undefined;
   }
 
   /**
@@ -306,11 +315,11 @@ export class SinkPublisher {
    * unacknowledged deliveries has its clients paused. Without this, it could fill a batch over many turns of the event
    * loop, and block the loop when the whole batch is sent in one.
    */
-  #countBatched(tenant: string, deliveries: number, later: Beat['later']): void {
+  #countBatched(tenant: string, deliveries: number, later: Beat['atNextBeat']): void {
     const { clock } = this.#deps.host.environment;
     const turns = tenantTurnsOf(clock);
     // The count begins now, and the returned function ends it at the flush.
-    later(turns.countRemote(tenant, deliveries));
+    later(turns.countUnacknowledged(tenant, deliveries));
     // If the tenant's clients are paused now, flush the lingering reports early. The pause also hits its
     // latency-sensitive clients, and would otherwise last until the regular flush.
     if (turns.mustWait(tenant)) clock.afterTurn(this.linger.flush);

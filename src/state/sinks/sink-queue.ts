@@ -102,7 +102,7 @@ export interface TenantScheduling {
 export interface SinkQueueDeps {
   readonly id: string;
   /** Describes why the sink accepts no events. */
-  readonly explain: () => StuckDiagnosis;
+  readonly diagnose: () => StuckDiagnosis;
   readonly clock: Clock;
   /** Raises the health warnings of this node. */
   readonly health: NodeHealth;
@@ -270,10 +270,10 @@ export class SinkQueue {
   }
 
   /**
-   * Queues an event. If `later` is given, the event is held for a batch: `later` gets the function that sends it, and
+   * Queues an event. If `scheduleFlush` is given, the event is held for a batch: `scheduleFlush` gets the function that sends it, and
    * calls that at the flush.
    */
-  add(delivery: Delivery, later?: (send: () => void) => void): void {
+  add(delivery: Delivery, scheduleFlush?: (send: () => void) => void): void {
     const { clock, scheduling } = this.#deps;
     // Only reports count against the limits of the queue. An infinite deadline marks an output.
     if (delivery.untilMs !== Infinity) {
@@ -285,9 +285,9 @@ export class SinkQueue {
     this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, delivery.untilMs);
     this.#cancelTimer ??= onGrid(clock, retryMs, this.#onTimer);
     this.#held.push(delivery);
-    delivery.hasWaited = later !== undefined;
-    if (later === undefined) this.#sendHeld();
-    else later(this.#sendHeld);
+    delivery.hasWaited = scheduleFlush !== undefined;
+    if (scheduleFlush === undefined) this.#sendHeld();
+    else scheduleFlush(this.#sendHeld);
   }
 
   /** Marks all events for resending, including those whose attempt is still in flight. */
@@ -420,7 +420,7 @@ export class SinkQueue {
       this.#cancelTimer = undefined;
       return;
     }
-    const diagnosis = this.#deps.explain();
+    const diagnosis = this.#deps.diagnose();
     if (diagnosis.isAway || nowMs - this.#lastNonEmptyMs < idleWarningMs) this.#raiseWarning(diagnosis);
     else this.#clearStuckState();
   }
@@ -432,7 +432,7 @@ export class SinkQueue {
   }
 
   #tick(): void {
-    const { clock, explain } = this.#deps;
+    const { clock, diagnose: explain } = this.#deps;
     const nowMs = clock.now();
     if (nowMs - this.#quotaRejectedAtMs >= pauseMsMax) this.#releaseSenders();
     if (this.#deliveries.size === 0) return this.#tickIdle(nowMs);
@@ -444,7 +444,7 @@ export class SinkQueue {
   }
 
   #failExpired(nowMs: number): void {
-    const { id, explain } = this.#deps;
+    const { id, diagnose: explain } = this.#deps;
     const expired: Delivery[] = [];
     this.#earliestDeadlineMs = Infinity;
     for (let delivery = this.#deliveries.oldest; delivery !== undefined; delivery = delivery.livePrevious) {

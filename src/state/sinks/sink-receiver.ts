@@ -17,7 +17,7 @@ export interface SinkReceiverDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   /** The sinks that run on this node. The `take` of each is its handler. */
-  readonly own: Pick<OwnSinks, 'find'>;
+  readonly localSinks: Pick<OwnSinks, 'find'>;
 }
 
 /**
@@ -29,7 +29,7 @@ const batchTimeoutMs = 2000;
  * A batch is passed to a sink in *chunks* of this many events, one chunk in each event loop turn. A whole batch of
  * 2,000 would block the event loop.
  */
-const sliceEventsMax = 500;
+const chunkEventsMax = 500;
 const resolved = Promise.resolve();
 
 /**
@@ -49,28 +49,28 @@ export class SinkReceiver {
   /** The attempts of other nodes that wait for their tenant's time slice, by sink id and event id. */
   readonly #waitingAttempts = new Map<string, Promise<unknown>>();
   /** Ids of the sinks whose handlers have not finished all events of their last chunk. */
-  readonly #sinksWithOpenSlice = new Set<string>();
+  readonly #sinksWithOpenChunk = new Set<string>();
 
   constructor(deps: SinkReceiverDeps) {
     this.#deps = deps;
   }
 
   /**
-   * Receives an event from this node's sender, which has already waited for the tenant's time slice. `isOwn` is true if
+   * Receives an event from this node's sender, which has already waited for the tenant's time slice. `hasNoDuplicates` is true if
    * this node generated the event's id and sends it for the first time, so that no duplicate can follow a success.
    */
-  receiveLocal(id: string, event: SinkEvent, isOwn: boolean): Promise<unknown> {
+  receiveLocal(id: string, event: SinkEvent, hasNoDuplicates: boolean): Promise<unknown> {
     // A handler may publish. In a microtask, it cannot reenter the publisher or the queue that is sending this event.
-    return resolved.then(() => this.#runHandler(id, event, isOwn));
+    return resolved.then(() => this.#runHandler(id, event, hasNoDuplicates));
   }
 
   /**
    * Receives an event from another node, and resolves with `undefined` once the sink has it. If the sender sets
-   * `readsBusy`, an `overloaded` error is normally returned as its message instead, which is much cheaper than a
+   * `acceptsErrorAsText`, an `overloaded` error is normally returned as its message instead, which is much cheaper than a
    * rejection.
    */
-  receiveRemote(id: string, event: SinkEvent, readsBusy: true | undefined): Promise<string | undefined> {
-    return this.#scheduleOnce(id, event).then(() => undefined, readsBusy && overloadToText);
+  receiveRemote(id: string, event: SinkEvent, acceptsErrorAsText: true | undefined): Promise<string | undefined> {
+    return this.#scheduleOnce(id, event).then(() => undefined, acceptsErrorAsText && overloadToText);
   }
 
   /**
@@ -82,27 +82,27 @@ export class SinkReceiver {
   async receiveBatch(id: string, events: readonly SinkEvent[]): Promise<UnacceptedEvents> {
     const { clock } = this.#deps;
     const untilMs = clock.now() + batchTimeoutMs;
-    for (let start = 0; ; start += sliceEventsMax) {
+    for (let start = 0; ; start += chunkEventsMax) {
       const remainingMs = untilMs - clock.now();
-      const end = Math.min(start + sliceEventsMax, events.length);
-      const { indexes, cause } = await this.#receiveSlice(id, events.slice(start, end), remainingMs);
+      const end = Math.min(start + chunkEventsMax, events.length);
+      const { indexes: unacceptedIndexes, cause } = await this.#receiveChunk(id, events.slice(start, end), remainingMs);
       // Stop at the end of the batch, or after a rejection. Also stop if less time is left than this chunk took,
       // because the next one would time out, and a working sink would seem stuck. The events that were not tried are
       // returned as unaccepted too.
-      if (end === events.length || indexes.length > 0 || untilMs - clock.now() <= remainingMs / 2) {
-        return { indexes: [...indexes.map((at) => start + at), ...[...events.keys()].slice(end)], cause };
+      if (end === events.length || unacceptedIndexes.length > 0 || untilMs - clock.now() <= remainingMs / 2) {
+        return { indexes: [...unacceptedIndexes.map((at) => start + at), ...[...events.keys()].slice(end)], cause };
       }
       await new Promise<void>((resolve) => endTurnWith(clock, resolve));
     }
   }
 
   /** Passes all events of a chunk to the sink, and returns those that it has not accepted within `waitMs`. */
-  async #receiveSlice(id: string, events: readonly SinkEvent[], waitMs: number): Promise<UnacceptedEvents> {
+  async #receiveChunk(id: string, events: readonly SinkEvent[], waitMs: number): Promise<UnacceptedEvents> {
     const { clock, logger } = this.#deps;
     let cause = 'it does not answer in time';
     // If the handlers of the last chunk still hang, this is a retry of that batch. Reject it, or each retry would add
     // more hanging handlers.
-    if (this.#sinksWithOpenSlice.has(id)) return failAll(events, cause);
+    if (this.#sinksWithOpenChunk.has(id)) return failAll(events, cause);
     const unaccepted = new Set(events.keys());
     const attempts = events.map(async (event, at) => {
       try {
@@ -115,8 +115,8 @@ export class SinkReceiver {
       }
       return unaccepted.delete(at);
     });
-    this.#sinksWithOpenSlice.add(id);
-    const ended = Promise.all(attempts).finally(() => this.#sinksWithOpenSlice.delete(id));
+    this.#sinksWithOpenChunk.add(id);
+    const ended = Promise.all(attempts).finally(() => this.#sinksWithOpenChunk.delete(id));
     await endsInTime(clock, Math.max(0, waitMs), ended);
     return { indexes: [...unaccepted], cause: unaccepted.size === 0 ? undefined : cause };
   }
@@ -150,13 +150,13 @@ export class SinkReceiver {
     });
   }
 
-  #runHandler(id: string, event: SinkEvent, isOwn: boolean): unknown {
-    const { own, self } = this.#deps;
+  #runHandler(id: string, event: SinkEvent, hasNoDuplicates: boolean): unknown {
+    const { localSinks: own, self } = this.#deps;
     const handler = own.find(id)?.take;
     if (handler === undefined) throw new ClusterError('unavailable', `node ${self} does not run ${id} now`);
     // Run the handler outside the context of the RPC call that brought the event, so that its work does not inherit
     // that call's deadline.
-    return beginOutsideCalls(() => handler(event, isOwn));
+    return beginOutsideCalls(() => handler(event, hasNoDuplicates));
   }
 }
 

@@ -31,13 +31,13 @@ export interface SinkSenderDeps {
   /** The cached list of the cluster's sinks. `newest` has the latest entry of each, by an id such as `rule hot`. */
   readonly list: SinkList;
   /** The sinks that run on this node. */
-  readonly own: Pick<OwnSinks, 'find'>;
+  readonly localSinks: Pick<OwnSinks, 'find'>;
   readonly receiver: Pick<SinkReceiver, 'receiveLocal'>;
   readonly eventIds: Pick<EventIds, 'isOwn'>;
   readonly client: () => SinksClient;
   readonly findStreamAccess: () => StreamAccess | undefined;
   /** Whether events are currently batched at a short interval, because the node is under load. */
-  readonly isBeatOn: () => boolean;
+  readonly isBatching: () => boolean;
   /** Describes why a sink accepts no events. */
   readonly explain: (sink: SinkEntry) => StuckDiagnosis;
 }
@@ -129,7 +129,7 @@ export class SinkSender {
       clock: host.environment.clock,
       health: healthOf(host),
       scheduling: this.#createScheduling(sink),
-      explain: () => explain(list.newest.get(id) ?? sink),
+      diagnose: () => explain(list.newest.get(id) ?? sink),
       send: (delivery, isFirst, callbacks) => this.#send(id, delivery, isFirst, callbacks),
       onStuck: () => findStreamAccess()?.backlogs.open(id),
     });
@@ -157,16 +157,16 @@ export class SinkSender {
    * now, as when no node runs the sink. `isFirst` is false for a retry.
    */
   #send(id: string, delivery: Delivery, isFirst: boolean, callbacks: DeliveryCallbacks): boolean {
-    const { list, findStreamAccess, isBeatOn } = this.#deps;
+    const { list, findStreamAccess, isBatching: isBeatOn } = this.#deps;
     const sink = list.newest.get(id);
     if (sink === undefined) return settleWith(resolved, callbacks);
     // A group sink is a rule or bridge, whose instances on several nodes form a subscription group on the bus.
     if (isGroupSink(sink) && !list.backlogs.has(id)) return this.#sendDirectly(sink, delivery, isFirst, callbacks);
     const access = findStreamAccess();
     if (access === undefined) return false;
-    const isOnBeat = delivery.hasWaited && isBeatOn();
-    if (isGroupSink(sink)) return settleWith(access.backlogs.send(id, delivery, isOnBeat), callbacks);
-    access.streams.append(sink.name, delivery, isOnBeat, callbacks);
+    const hasWaitedForBatch = delivery.hasWaited && isBeatOn();
+    if (isGroupSink(sink)) return settleWith(access.backlogs.send(id, delivery, hasWaitedForBatch), callbacks);
+    access.streams.append(sink.name, delivery, hasWaitedForBatch, callbacks);
     return true;
   }
 
@@ -188,7 +188,7 @@ export class SinkSender {
     const turns = tenantTurnsOf(host.environment.clock);
     // The clients of a tenant are paused while many of its attempts are in flight. Retries do not count, or one stuck
     // sink would pause them all.
-    const onSettled = isFirst ? turns.countRemote(tenant, 1) : undefined;
+    const onSettled = isFirst ? turns.countUnacknowledged(tenant, 1) : undefined;
     // The tenant's time slice may begin much later, so create the promises inside it. A promise that waited that long
     // would be promoted to V8's old generation, and all objects of its attempt with it.
     turns.run(tenant, () => {
@@ -206,7 +206,7 @@ export class SinkSender {
    * `undefined` if no node runs it now.
    */
   #chooseNode(sink: GroupSink, topic: string, key: string | undefined): string | undefined {
-    const { host, list, own } = this.#deps;
+    const { host, list, localSinks: own } = this.#deps;
     const id = list.idOf(sink);
     const localSink = own.find(id);
     // A rule with state sets `isLocalFirst`. It forwards each event to the node that has the state of its key anyway,

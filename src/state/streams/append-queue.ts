@@ -24,7 +24,7 @@ interface QueuedRecord {
   readonly reject: (error: unknown) => void;
   readonly record: NewRecord;
   /** True if the record was already delayed for a batch. See `AppendQueue.add`. */
-  readonly isOnBeat: boolean;
+  readonly hasWaitedForBatch: boolean;
   /**
    * False if the writer ignores the receipt. If that holds for a whole batch, the leader may respond with a single
    * receipt.
@@ -100,7 +100,9 @@ export class AppendQueue {
   append(record: NewRecord): Promise<AppendReceipt> {
     return (
       this.#appendDirectly(record) ??
-      new Promise((resolve, reject) => this.#enqueue({ record, isOnBeat: false, readsReceipt: true, resolve, reject }))
+      new Promise((resolve, reject) =>
+        this.#enqueue({ record, hasWaitedForBatch: false, readsReceipt: true, resolve, reject }),
+      )
     );
   }
 
@@ -108,13 +110,13 @@ export class AppendQueue {
    * Like `append`, but with callbacks and no receipt, which saves a promise for each queued record. Device reports use
    * it.
    *
-   * Under load, all nodes hold their reports back and flush them at the same moments. `isOnBeat` says that this record
+   * Under load, all nodes hold their reports back and flush them at the same moments. `hasWaitedForBatch` says that this record
    * was held in that way. The leader may then wait briefly for the batches of the other nodes, and store them all with
    * one fsync.
    */
-  add(record: NewRecord, isOnBeat: boolean, { resolve, reject }: DeliveryCallbacks): void {
+  add(record: NewRecord, hasWaitedForBatch: boolean, { resolve, reject }: DeliveryCallbacks): void {
     const appended = this.#appendDirectly(record);
-    if (appended === undefined) this.#enqueue({ record, isOnBeat, readsReceipt: false, resolve, reject });
+    if (appended === undefined) this.#enqueue({ record, hasWaitedForBatch, readsReceipt: false, resolve, reject });
     else appended.then(resolve, reject);
   }
 
@@ -152,10 +154,15 @@ export class AppendQueue {
       const batch = this.#takeBatch();
       // If all records have waited for the common flush (see `add`), name this node. The leader then expects similar
       // batches from the other nodes.
-      const beatOf = batch.every(({ isOnBeat }) => isOnBeat) ? this.#parts.self : undefined;
-      const isBrief = !batch.some(({ readsReceipt }) => readsReceipt);
+      const batchingNode = batch.every(({ hasWaitedForBatch }) => hasWaitedForBatch) ? this.#parts.self : undefined;
+      const needsNoReceipts = !batch.some(({ readsReceipt }) => readsReceipt);
       const records = batch.map(({ record }) => record);
-      const attempts: BatchAttempts = { records, beatOf, isBrief, isRetried: this.#isRetried };
+      const attempts: BatchAttempts = {
+        records,
+        beatOf: batchingNode,
+        isBrief: needsNoReceipts,
+        isRetried: this.#isRetried,
+      };
       try {
         const results = await (this.#store?.(records, () => this.#attempt(attempts)) ?? this.#sendBatch(attempts));
         batch.forEach(({ resolve, reject }, index) => {
@@ -241,7 +248,7 @@ export class AppendQueue {
   }
 
   #checkLeader(): void {
-    const { leaderOf, isSilent } = this.#parts;
+    const { leaderOf, isUnresponsive: isSilent } = this.#parts;
     const inFlight = this.#inFlight;
     if (inFlight === undefined) {
       this.#cancelLeaderChecks?.();
@@ -268,9 +275,9 @@ export class AppendQueue {
  * Returns the error for all attempts together. The last error alone could claim that nothing was stored, although an
  * earlier attempt may have succeeded.
  */
-function toOverallError({ unknown }: BatchAttempts, last: unknown): unknown {
-  if (unknown === undefined) return last;
-  return wasNotExecuted(last) ? unknown : markAsMayHaveRun(ClusterError.from(last, 'internal'));
+function toOverallError({ unknown: uncertainError }: BatchAttempts, last: unknown): unknown {
+  if (uncertainError === undefined) return last;
+  return wasNotExecuted(last) ? uncertainError : markAsMayHaveRun(ClusterError.from(last, 'internal'));
 }
 
 function createTooFewReceiptsError(): ClusterError {

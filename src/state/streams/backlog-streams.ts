@@ -11,7 +11,7 @@ import type { StreamHost } from './stream-host.js';
 /** The part of `NodeStreams` that backlogs use. */
 export interface BacklogHost extends Pick<Streams, 'define' | 'open' | 'remove'> {
   readonly local: LocalStreams | undefined;
-  readonly parts: Pick<LocalStreamsParts, 'usualCopies' | 'logger'>;
+  readonly parts: Pick<LocalStreamsParts, 'defaultReplicationFactor' | 'logger'>;
   definitionOf(name: string): StreamDefinition | undefined;
   hostOf(name: string): StreamHost;
 }
@@ -35,7 +35,7 @@ const eventBytes = 1024;
  */
 export function createBacklogStreams(streams: BacklogHost, append: BacklogStreams['append']): BacklogStreams {
   const { local } = streams;
-  const { usualCopies } = streams.parts;
+  const { defaultReplicationFactor: usualCopies } = streams.parts;
   return {
     append,
     has: (stream) => streams.definitionOf(stream) !== undefined,

@@ -25,12 +25,12 @@ export function checkStreamName(what: string, name: unknown): void {
  */
 export function checkDefinition(settings: StreamSettings): StreamDefinition {
   // Pass no default number of replicas, so that the result does not depend on this node's options.
-  return resolveReplication(readDefinition(settings), { usual: undefined });
+  return resolveReplication(readDefinition(settings), { defaultReplicas: undefined });
 }
 
 /** Like `checkDefinition`, but leaves `copies` and `strict` as they are given. */
 export function readDefinition(settings: StreamSettings): StreamDefinition {
-  const checked = read(streamFields, settings, { of: 'a stream' });
+  const checked = read(streamFields, settings, { ownerName: 'a stream' });
   const { topics = [], sources = [], retention, whenFull, sync, partitions, keyLevels } = checked;
   if (partitions === undefined && keyLevels !== undefined) {
     throw optionError('keyLevels', 'give it only with partitions', keyLevels);
@@ -125,7 +125,7 @@ export function checkSameDefinition(stream: string, existing: StreamDefinition, 
  * File size (4 MiB) of a stream that retains only the newest records of each topic, or only unacknowledged ones. Space
  * is freed file by file, so its files are small.
  */
-export const cleanedFileBytes = 0x40_0000;
+export const smallFileBytes = 0x40_0000;
 
 /**
  * Returns the options of the log that stores a stream. `hasReplication` is true if the node has the option `copies`.
@@ -157,9 +157,9 @@ export function toLogOptions(definition: StreamDefinition, hasReplication: boole
  * compacted, so it must be a small part of the stream: an eighth of its byte limit, from 16 KiB up to 64 MiB.
  */
 function findFileBytes({ bytes, eventsPerTopic, untilAcknowledged }: Partial<StreamRetention>): number | undefined {
-  const fileBytesMax = untilAcknowledged === true ? cleanedFileBytes : 0x400_0000;
+  const fileBytesMax = untilAcknowledged === true ? smallFileBytes : 0x400_0000;
   if (bytes !== undefined) return Math.min(fileBytesMax, Math.max(0x4000, Math.floor(bytes / 8)));
-  return eventsPerTopic === undefined && untilAcknowledged !== true ? undefined : cleanedFileBytes;
+  return eventsPerTopic === undefined && untilAcknowledged !== true ? undefined : smallFileBytes;
 }
 
 /** Formats a value for an error message, or for a comparison. */

@@ -26,7 +26,7 @@ export class ForeignSinks {
    * The streams that this node has registered, by name, each with its serialized patterns and partition to detect
    * changes.
    */
-  readonly #claims = new Map<string, { readonly topics: string; readonly claim: Claim }>();
+  readonly #claims = new Map<string, { readonly fingerprint: string; readonly claim: Claim }>();
   readonly #unlisten: readonly Unlisten[];
   readonly #forgetRemoved: (name: string) => Promise<void>;
   /** The streams for which a query to the leader is in flight. */
@@ -110,8 +110,8 @@ export class ForeignSinks {
 
   #claim(name: string, patterns: readonly string[]): void {
     const partition = partitionOf(this.#directory.find(name)?.definition ?? {});
-    const topics = JSON.stringify([patterns, partition]);
-    if (this.#claims.get(name)?.topics === topics) return;
-    this.#claims.set(name, { topics, claim: this.#sinks.claim({ kind: 'stream', name, patterns, partition }) });
+    const fingerprint = JSON.stringify([patterns, partition]);
+    if (this.#claims.get(name)?.fingerprint === fingerprint) return;
+    this.#claims.set(name, { fingerprint, claim: this.#sinks.claim({ kind: 'stream', name, patterns, partition }) });
   }
 }

@@ -114,8 +114,13 @@ export class HostedStream {
    */
   readonly #generations: LogGenerations;
 
-  /** `early` is a subscription to the stream's topics that began before the stream opened. */
-  constructor(leader: StreamLeader, parts: LocalStreamsParts, appendDeadLetter: AppendDeadLetter, early?: EarlyFeed) {
+  /** `earlyFeed` is a subscription to the stream's topics that began before the stream opened. */
+  constructor(
+    leader: StreamLeader,
+    parts: LocalStreamsParts,
+    appendDeadLetter: AppendDeadLetter,
+    earlyFeed?: EarlyFeed,
+  ) {
     this.leader = leader;
     this.#openedAt = leader.log.next;
     this.#parts = parts;
@@ -123,20 +128,24 @@ export class HostedStream {
     this.#state = leader.replicated?.state ?? parts.store;
     this.#settings = this.#state.table(`consumers/${leader.name}`);
     this.#generations = new LogGenerations(leader.name, leader.log, this.#state, parts);
-    leader.useLives(this.#generations);
+    leader.setGenerations(this.#generations);
     const origins = this.#state.table(`origins/${leader.name}`);
     const originCount = origins.size;
     // `damageId` changes when the state store has lost data to corruption, which makes stored positions unreliable.
     if (originCount > 0) this.#lazyOrigins = new Origins(leader, origins, parts.store.damageId);
     const { topics } = leader.definition;
     this.recorder =
-      topics === undefined ? undefined : new StreamRecorder(leader, topics, { ...parts, counts: this.#counts }, early);
+      topics === undefined
+        ? undefined
+        : new StreamRecorder(leader, topics, { ...parts, counts: this.#counts }, earlyFeed);
     const names = Array.from(this.#settings.entries(), ([name]) => name);
-    const wasClamped = names.map((name) => this.#clampHistory(name)).includes(true);
+    const hasClampedProgress = names.map((name) => this.#clampHistory(name)).includes(true);
     for (const name of names) this.#startConsumer(name, leader.log.first);
     if (names.length > 0 && this.#positions.has(trimHoldKey)) this.#suspendTrimming();
     this.hasCorrected =
-      wasClamped || origins.size !== originCount || [...this.#consumers.values()].some(({ wasAhead }) => wasAhead);
+      hasClampedProgress ||
+      origins.size !== originCount ||
+      [...this.#consumers.values()].some(({ wasAhead }) => wasAhead);
     this.#trim();
   }
 
@@ -181,7 +190,7 @@ export class HostedStream {
     // Callers often pass the time of the last record, which in a quiet stream can be very old. If the node was restored
     // from a backup, nothing is missing from before that backup, so the gap starts no earlier.
     const restoredMs = readRestoredMs(this.#parts.store);
-    this.recorder?.missedSince(restoredMs < this.#parts.clock.wallMs() ? Math.max(sinceMs, restoredMs) : sinceMs);
+    this.recorder?.recordGapSince(restoredMs < this.#parts.clock.wallMs() ? Math.max(sinceMs, restoredMs) : sinceMs);
   }
 
   async read(request: ReadRequest): Promise<ChunkSource> {
@@ -192,14 +201,14 @@ export class HostedStream {
     if (id !== undefined && id !== this.leader.log.id && id !== this.#generations.id) {
       throw new ClusterError('not-found', `stream ${this.leader.name} was opened again, or removed and defined again`);
     }
-    const { log, newest, replicated } = this.leader;
+    const { log, newestPerTopic: newest, replicated } = this.leader;
     // Records must be on disk before they are copied. Otherwise a power failure here could give their sequences to new
     // records, which the other stream would drop as duplicates.
     const mustSync = request.log !== undefined && syncOf(this.definition) !== 'always';
     const source = new LogSource(log, request, {
-      syncs: mustSync,
-      lives: request.log === undefined ? undefined : this.#generations,
-      newest,
+      syncsBeforeChunk: mustSync,
+      generations: request.log === undefined ? undefined : this.#generations,
+      newestPerTopic: newest,
       counts: this.#counts,
       endError: () => this.#endError,
     });
@@ -215,7 +224,7 @@ export class HostedStream {
    */
   readForHub(request: ReadRequest): ChunkSource {
     const mustSync = syncOf(this.definition) !== 'always';
-    return new LogSource(this.leader.log, request, { syncs: mustSync, lives: this.#generations });
+    return new LogSource(this.leader.log, request, { syncsBeforeChunk: mustSync, generations: this.#generations });
   }
 
   /**
@@ -227,8 +236,8 @@ export class HostedStream {
   }
 
   /** Returns the first sequence of another log that has not been transferred to this stream yet. */
-  async transferPosition(log: string): Promise<number> {
-    const next = await this.#origins.next(log);
+  async transferPosition(originId: string): Promise<number> {
+    const next = await this.#origins.next(originId);
     // The sender deletes the records before that sequence, and an earlier transfer may not be on disk yet.
     await this.leader.stored();
     return next;
@@ -244,11 +253,13 @@ export class HostedStream {
    * Stores records of another log. Resolves with the new position when they are as durable as the stream's own records.
    */
   async transfer(transfer: Transfer): Promise<number> {
-    const { log, batches } = transfer;
+    const { log: originId, batches } = transfer;
     try {
-      const position = await this.#origins.append(transfer, ({ first, next }) => this.writeLost(log, next - first));
+      const position = await this.#origins.append(transfer, ({ first, next }) =>
+        this.writeLost(originId, next - first),
+      );
       await this.leader.stored();
-      this.#origins.save(log, position);
+      this.#origins.save(originId, position);
       // After a crash, the position is recovered from the last transferred record in this log. That does not work if
       // the transfer ends with a gap or with records that were filtered out, so only then wait until the saved position
       // is durable.
@@ -256,15 +267,15 @@ export class HostedStream {
       if (last?.kind !== 'records' || last.next < position.next) await this.#state.stored();
       return position.next;
     } catch (error) {
-      this.#origins.invalidate(log);
+      this.#origins.invalidate(originId);
       throw error;
     }
   }
 
   /** Appends a gap marker for records of another log that will never arrive. */
-  writeLost(log: string, count: number): void {
+  writeLost(originId: string, count: number): void {
     const nowMs = this.#parts.clock.wallMs();
-    const headers = { 'lost-records': `${count}`, 'lost-log': log };
+    const headers = { 'lost-records': `${count}`, 'lost-log': originId };
     const missed = { sinceMs: nowMs, untilMs: nowMs };
     const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
     this.leader.write({ topic: '', head, value: new Uint8Array(0) });
@@ -368,16 +379,20 @@ export class HostedStream {
     const consumers = await Promise.all(listed.map((consumer) => consumer.info()));
     const { first, next, bytes } = log;
     const followers = this.leader.replicated?.inSyncFollowers() ?? [];
-    // In the public result, `home` is the leader, `copy` its first in-sync follower, and `copyNodes` all of them.
-    const [copy] = followers;
+    // In the public result, `home` is the leader, `firstFollower` its first in-sync follower, and `copyNodes` all of them.
+    const [firstFollower] = followers;
     const followerList = definition.copies === 3 && { copyNodes: followers };
-    const nodes = { home: this.#parts.self, ...(copy !== undefined && { copy }), ...followerList };
+    const nodes = {
+      home: this.#parts.self,
+      ...(firstFollower !== undefined && { copy: firstFollower }),
+      ...followerList,
+    };
     const publicDefinition = toPublicDefinition(definition);
     return { name, id: log.id, ...nodes, available: true, definition: publicDefinition, first, next, bytes, consumers };
   }
 
   /** Returns a sample of the stream's metrics. */
-  reading(): Reading<'stream'> {
+  sampleMetrics(): Reading<'stream'> {
     const { name, log, replicated, definition } = this.leader;
     const replicas = 1 + (replicated?.inSyncFollowers().length ?? 0);
     const { read, missed, gaps } = this.#counts;
@@ -396,7 +411,7 @@ export class HostedStream {
    * Returns the metrics of the consumers. Names that begin with `$` are omitted: such an internal consumer only retains
    * records for a module, so it has no lag. Programs cannot use these names.
    */
-  consumerReadings(): readonly Reading<'stream' | 'consumer'>[] {
+  sampleConsumerMetrics(): readonly Reading<'stream' | 'consumer'>[] {
     return [...this.#consumers].flatMap(([name, consumer]) => (name.startsWith('$') ? [] : [consumer.sampleMetrics()]));
   }
 
@@ -458,10 +473,10 @@ export class HostedStream {
       name,
       stream: this.leader.name,
       log: this.leader.log,
-      patientLog: this.leader.replicated?.patientLog,
+      patientLog: this.leader.replicated?.repairAwaitingLog,
       settings: () => this.#settingsOf(name),
       changeSettings: (given) => this.#changeSettings(name, given),
-      filter: createFilter(this.#settingsOf(name).patterns, this.leader.newest),
+      filter: createFilter(this.#settingsOf(name).patterns, this.leader.newestPerTopic),
       start,
       store: this.#state,
       states: this.#positions,

@@ -47,8 +47,8 @@ function createStreamKind(host: FeatureHost): ResourceKind {
     const { streams } = await host.use(streamsRef);
     const fields = readSettings(host, document);
     try {
-      // `join` defines the stream. If that leaves the stream with another definition, it must be updated.
-      if (await streams.join(name, fields)) return;
+      // `defineIfAbsent` defines the stream. If that leaves the stream with another definition, it must be updated.
+      if (await streams.defineIfAbsent(name, fields)) return;
     } catch (error) {
       if (readField(error, 'code') !== 'incompatible') throw error;
     }
@@ -91,7 +91,7 @@ function createStreamKind(host: FeatureHost): ResourceKind {
       // a receiver of device reports, whose acknowledgements would otherwise wait for it forever.
       const { count: partitions, keyLevels } = streams.partitions.find(name)[0]?.partition ?? {};
       return declared.add(name, () =>
-        streams.join(name, { ...withoutUndefined({ partitions, keyLevels }), ...settings }),
+        streams.defineIfAbsent(name, { ...withoutUndefined({ partitions, keyLevels }), ...settings }),
       );
     },
     findLoss: (change) => findLoss(host, change),

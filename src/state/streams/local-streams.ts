@@ -174,7 +174,7 @@ export class LocalStreams implements StreamHost {
   }
 
   /** Sets the function from which `info` gets the progress of the transfer to the hub, and the stopped sources. */
-  showTransfers(transfersOf: TransfersOf): void {
+  setTransferInfoProvider(transfersOf: TransfersOf): void {
     this.#transfersOf = transfersOf;
   }
 
@@ -185,10 +185,10 @@ export class LocalStreams implements StreamHost {
   /** Serves a replicated stream as its leader, until `unhost`. */
   async host(name: string, definition: StreamDefinition, storage: ReplicatedStorage): Promise<HostedStream> {
     // On an edge, protect the records that the hub does not have yet, before retention can delete them.
-    this.#parts.hold?.(storage.log);
+    this.#parts.protectUnsentRecords?.(storage.log);
     const leader = new StreamLeader(name, definition, storage, this.leaderParts);
-    return leader.openFor(async () => {
-      const sinceMs = await findLastTime(storage.ownLog);
+    return leader.openThen(async () => {
+      const sinceMs = await findLastTime(storage.localLog);
       // Events that were published while the stream had no leader are missing, and a gap record says so. It starts at
       // the last record, or at the creation of an empty stream. But this node may have subscribed to the stream's
       // topics before it became the leader, and if that early feed is complete, nothing is missing.
@@ -222,7 +222,7 @@ export class LocalStreams implements StreamHost {
    * Returns true if this node has recorded the removal of the stream with this id, and has no records under that name.
    */
   isRemoved(name: string, id: string): boolean {
-    const isRemovalRecorded = this.#replicated?.isRemoved(id) === true || this.closed.listed.has(name, id);
+    const isRemovalRecorded = this.#replicated?.isRemoved(id) === true || this.closed.listedRemovals.has(name, id);
     return isRemovalRecorded && this.#parts.isStarting?.() !== true && !this.#hasRecords(name);
   }
 
@@ -235,7 +235,7 @@ export class LocalStreams implements StreamHost {
   }
 
   /** Call it when the hub of this edge has stored more of a stream. */
-  sent(name: string): void {
+  onStoredAtHub(name: string): void {
     this.#streams.get(name)?.onStoredAtHub();
   }
 
@@ -255,7 +255,7 @@ export class LocalStreams implements StreamHost {
    * Declares the intent to create a stream. Until the returned function is called, nodes that query the stream learn
    * that it is being created here.
    */
-  announce(name: string): Unlisten {
+  declareCreationIntent(name: string): Unlisten {
     const intent = { name };
     this.#creationIntents.add(intent);
     return () => void this.#creationIntents.delete(intent);
@@ -313,8 +313,8 @@ export class LocalStreams implements StreamHost {
     return this.#serialize(() => {
       const current = this.#requireOpen(name).definition;
       const definition = resolveReplication(onlyRaises ? raiseDefinition(current, requested) : requested, {
-        known: current,
-        usual: this.#parts.usualCopies?.(),
+        existing: current,
+        defaultReplicas: this.#parts.defaultReplicationFactor?.(),
       });
       return this.#capacity.admit(name, definition, () => this.#change(name, definition));
     });
@@ -394,9 +394,9 @@ export class LocalStreams implements StreamHost {
   /**
    * Reopens a closed stream. If the disk fails, the caller gets the error, and opening is retried in the background.
    */
-  async #openClosed(name: string, stored: StoredStream, old?: Log): Promise<void> {
+  async #openClosed(name: string, stored: StoredStream, previousLog?: Log): Promise<void> {
     const retryOpen = async (): Promise<unknown> => this.#isClosed(name) && this.#open(name, stored);
-    await this.closed.finish(name, 'opened', this.#open(name, stored, old), retryOpen);
+    await this.closed.retryOnFailure(name, 'opened', this.#open(name, stored, previousLog), retryOpen);
   }
 
   async remove(name: string): Promise<void> {
@@ -408,7 +408,7 @@ export class LocalStreams implements StreamHost {
     this.#metrics.update();
     this.#streams.delete(name);
     this.#parts.directory.forget(name);
-    this.closed.listed.add(name, stream.leader.log.id);
+    this.closed.listedRemovals.add(name, stream.leader.log.id);
     await this.#drop(name, stream);
   }
 
@@ -461,9 +461,10 @@ export class LocalStreams implements StreamHost {
   async append(
     name: string,
     records: readonly ReceivedRecord[],
-    { beatOf }: AppendHints = {},
+    { beatOf: batchingNode }: AppendHints = {},
   ): Promise<readonly AppendResult[]> {
-    const otherBatches = beatOf === undefined ? undefined : this.#requireOpen(name).beat.join(beatOf, records.length);
+    const otherBatches =
+      batchingNode === undefined ? undefined : this.#requireOpen(name).beat.join(batchingNode, records.length);
     if (otherBatches !== undefined) await otherBatches;
     return this.#requireOpen(name).leader.appendAll(records);
   }
@@ -550,12 +551,12 @@ export class LocalStreams implements StreamHost {
     // lists it.
     const hasOfflineLeader =
       location?.present === false && partitionOf(location.definition) !== undefined && !location.definition.strict;
-    const away = hasOfflineLeader ? { awayLeader: location.home } : undefined;
+    const offlineLeaderDetails = hasOfflineLeader ? { awayLeader: location.home } : undefined;
     // Only replicated streams have a `term`. This node knows the stream, but has no replica of it.
     if (location?.term !== undefined) {
-      throw new ClusterError('unavailable', text, { details: { hasRecords: false, ...away } });
+      throw new ClusterError('unavailable', text, { details: { hasRecords: false, ...offlineLeaderDetails } });
     }
-    const details = this.#hasPartitions(name) ? { hasPartitions: true } : away;
+    const details = this.#hasPartitions(name) ? { hasPartitions: true } : offlineLeaderDetails;
     throw new ClusterError('not-found', `stream ${name} does not live on node ${self}`, {
       ...(details && { details }),
     });
@@ -572,20 +573,24 @@ export class LocalStreams implements StreamHost {
     if (stored.stoppedMs === undefined && first === next) stream.missedSince(stored.createdMs);
   }
 
-  /** Opens a stream, or joins an opening in progress. The previous log `old` is closed first. */
-  #open(name: string, stored: StoredStream, old?: Log): Promise<HostedStream> {
+  /** Opens a stream, or joins an opening in progress. The previous log `previousLog` is closed first. */
+  #open(name: string, stored: StoredStream, previousLog?: Log): Promise<HostedStream> {
     const running = this.#opening.get(name);
     if (running !== undefined) return running;
-    const opening = this.#openNow(name, stored, old).finally(() => this.#opening.delete(name));
+    const opening = this.#openNow(name, stored, previousLog).finally(() => this.#opening.delete(name));
     this.#opening.set(name, opening);
     return opening;
   }
 
-  async #openNow(name: string, { definition, createdMs, stoppedMs }: StoredStream, old?: Log): Promise<HostedStream> {
-    await old?.close();
+  async #openNow(
+    name: string,
+    { definition, createdMs, stoppedMs }: StoredStream,
+    previousLog?: Log,
+  ): Promise<HostedStream> {
+    await previousLog?.close();
     const log = await this.#parts.logs.open(logName(name), toLogOptions(definition, this.#parts.sinks !== undefined));
     reportMissingFiles(log, name, this.#parts.concerns);
-    this.#parts.hold?.(log);
+    this.#parts.protectUnsentRecords?.(log);
     const leader = new StreamLeader(name, definition, log, this.leaderParts);
     const stream = await openStream(leader, this.#parts, {
       stoppedMs,
@@ -608,7 +613,10 @@ export class LocalStreams implements StreamHost {
     // If the original stream (`source`) uses the node's default number of replicas, so does the dead-letter stream.
     const replication = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };
     if (host === undefined) {
-      await this.create(name, resolveReplication(replication, { usual: this.#parts.usualCopies?.() }));
+      await this.create(
+        name,
+        resolveReplication(replication, { defaultReplicas: this.#parts.defaultReplicationFactor?.() }),
+      );
     }
     const [result] = await (host ?? this).append(name, [record]);
     if (result !== undefined && 'error' in result) throw result.error;

@@ -63,7 +63,7 @@ export class NodeStream implements EventStream {
   }
 
   read(options: ReadOptions = {}): StreamReading {
-    const { hostOf, canMerge, logger } = this.#parts;
+    const { hostOf, canHaveTwoLeaders: canMerge, logger } = this.#parts;
     const warn = (gap: StreamGap): void =>
       logger.warn('a reader of a stream misses events', { stream: this.name, ...gap });
     const { onGap = warn, signal, after, untilNow = false } = options;

@@ -62,9 +62,9 @@ import type { StreamHost } from './stream-host.js';
 
 export interface NodeStreamsParts
   extends
-    Pick<NodeStreamParts, 'bus' | 'concerns' | 'contexts' | 'isSilent'>,
-    Pick<LocalStreamsParts, 'usualCopies' | 'owners'>,
-    Pick<PartitionParts, 'findEarlierMember'> {
+    Pick<NodeStreamParts, 'bus' | 'concerns' | 'contexts' | 'isUnresponsive'>,
+    Pick<LocalStreamsParts, 'defaultReplicationFactor' | 'owners'>,
+    Pick<PartitionParts, 'findOutdatedMember'> {
   readonly self: string;
   /** The name of this node as an edge, a remote site that uploads to a central hub. `undefined` on other nodes. */
   readonly edge: string | undefined;
@@ -79,11 +79,11 @@ export interface NodeStreamsParts
   /** Returns the streams of another node, or `undefined` while it has no link. */
   readonly findHost: (node: string) => StreamHost | undefined;
   /** Returns the nodes that serve streams, including those that are still opening theirs. */
-  readonly servers?: () => readonly string[];
+  readonly listStreamNodes?: () => readonly string[];
   /** Returns true if a peer is still starting, and so cannot be queried about streams yet. */
   readonly hasStartingPeer?: () => boolean;
   /** Resolves with true if all nodes that the registry lists for a strict stream are declared lost. */
-  readonly isGivenUp?: (stream: string) => Promise<boolean>;
+  readonly areReplicasLost?: (stream: string) => Promise<boolean>;
   /** Resolves with a node that the registry lists for a strict stream, and that is not declared lost. */
   readonly findListedNode?: (stream: string) => Promise<string | undefined>;
   /** The replicated scheduler for `publishAt`. Set only with replication. */
@@ -112,7 +112,7 @@ export interface Collector {
  *
  * - `none`: it does not have the stream.
  * - `remembers`: it knows the stream but has no records, and may have missed the removal too.
- * - `creates`: it is about to create the stream; see `LocalStreams.announce`.
+ * - `creates`: it is about to create the stream; see `LocalStreams.declareCreationIntent`.
  * - `may-have-it`: it has the stream, or its response does not rule that out.
  * - `has-partitions`: it has partitions under that name.
  * - `awayLeader`: it knows an offline leader of this partition.
@@ -191,7 +191,7 @@ export class NodeStreams implements Streams {
     // Only the place of a replicated stream has a `term`.
     const isReplicated = (stream: string): boolean => parts.directory.find(stream)?.term !== undefined;
     this.#streamParts = {
-      turns: new ExclusiveTurns(parts.clock),
+      exclusiveTurns: new ExclusiveTurns(parts.clock),
       bus: parts.bus,
       contexts: parts.contexts,
       concerns: parts.concerns,
@@ -206,10 +206,10 @@ export class NodeStreams implements Streams {
       logger,
       metrics: parts.metrics,
       isReplicated,
-      canMerge: (stream) => isReplicated(stream) && this.definitionOf(stream)?.strict !== true,
+      canHaveTwoLeaders: (stream) => isReplicated(stream) && this.definitionOf(stream)?.strict !== true,
       hostOf: (stream) => this.hostOf(stream),
       leaderOf: (stream) => parts.directory.find(stream)?.home,
-      isSilent: parts.isSilent,
+      isUnresponsive: parts.isUnresponsive,
     };
     this.partitions = new PartitionedStreams(parts, {
       create: (name, definition) => this.#create(name, definition),
@@ -265,7 +265,7 @@ export class NodeStreams implements Streams {
     checkOptionNames(options, new Set(['exact']), 'streams.define');
     const { exact = false } = options;
     try {
-      if (await this.join(name, definition)) return this.#getHandle(name);
+      if (await this.defineIfAbsent(name, definition)) return this.#getHandle(name);
     } catch (error) {
       // Another version of the program may have created the stream a moment ago.
       if (exact || readField(error, 'code') !== 'incompatible' || !(await this.#waitForPlace(name))) throw error;
@@ -283,10 +283,10 @@ export class NodeStreams implements Streams {
    * the two still differ.
    */
   async #raiseDefinition(name: string, requested: StreamDefinition): Promise<void> {
-    const { directory, usualCopies, logger } = this.#parts;
+    const { directory, defaultReplicationFactor: usualCopies, logger } = this.#parts;
     const { definition: current = {}, present = false } = directory.find(name) ?? {};
     const raised = raiseDefinition(current, requested);
-    const resolved = resolveReplication(raised, { known: current, usual: usualCopies?.() });
+    const resolved = resolveReplication(raised, { existing: current, defaultReplicas: usualCopies?.() });
     const isSame =
       formatValue(withoutReplication(resolved)) === formatValue(withoutReplication(current)) &&
       hasSameReplication(resolved, current);
@@ -321,7 +321,7 @@ export class NodeStreams implements Streams {
    * `keyAfter` applies to new partitions: it lists topic prefixes that are skipped when the partition key is taken from
    * a topic.
    */
-  async join(name: string, definition: StreamSettings, keyAfter?: readonly string[]): Promise<boolean> {
+  async defineIfAbsent(name: string, definition: StreamSettings, keyAfter?: readonly string[]): Promise<boolean> {
     checkStreamName('the name of a stream', name);
     const requested = readDefinition(definition);
     const { partitions } = this;
@@ -336,12 +336,12 @@ export class NodeStreams implements Streams {
   }
 
   #isDefinedAs(name: string, definition: StreamDefinition): boolean {
-    const { directory, usualCopies } = this.#parts;
+    const { directory, defaultReplicationFactor: usualCopies } = this.#parts;
     const place = directory.find(name);
     if (place === undefined) return true;
     const current = place.definition;
     checkSameDefinition(name, current, definition);
-    const requested = resolveReplication(definition, { known: current, usual: usualCopies?.() });
+    const requested = resolveReplication(definition, { existing: current, defaultReplicas: usualCopies?.() });
     // While the leader is offline, compare only the values of `copies` and `strict`, and not whether they are explicit
     // or come from the node's default. That change can wait until the leader is back.
     return place.present ? formatValue(requested) === formatValue(current) : hasSameReplication(requested, current);
@@ -365,8 +365,12 @@ export class NodeStreams implements Streams {
     return this.partitions.split(name, requested).every(([one, partDefinition]) => {
       const current = this.definitionOf(one);
       return (
-        formatValue(resolveReplication(partDefinition, { known: current, usual: this.#parts.usualCopies?.() })) ===
-        formatValue(current)
+        formatValue(
+          resolveReplication(partDefinition, {
+            existing: current,
+            defaultReplicas: this.#parts.defaultReplicationFactor?.(),
+          }),
+        ) === formatValue(current)
       );
     });
   }
@@ -378,7 +382,7 @@ export class NodeStreams implements Streams {
     // A leader of an older release accepts only complete definitions.
     const isOlderLeader = directory.dataNodes().some((node) => node.name === place?.home && !node.isCurrent);
     const sent = isOlderLeader
-      ? resolveReplication(definition, { known: place?.definition, usual: undefined })
+      ? resolveReplication(definition, { existing: place?.definition, defaultReplicas: undefined })
       : definition;
     const untilMs = clock.now() + replicaWaitMs;
     // Retry, because programs that start together request the same change, and the stream is closed while one of them
@@ -480,7 +484,7 @@ export class NodeStreams implements Streams {
     const atMs = Number(at);
     if (!Number.isFinite(atMs)) throw optionError('at', 'give a Date or milliseconds since 1970', at);
     checkAppendOptions({ topic, headers });
-    const { local, scheduler, usualCopies } = this.#parts;
+    const { local, scheduler, defaultReplicationFactor: usualCopies } = this.#parts;
     if (local === undefined) {
       throw new ClusterError(
         'unavailable',
@@ -520,7 +524,7 @@ export class NodeStreams implements Streams {
     if (await waitUntil(clock, recreateWaitMs, isRecreated, (check) => directory.listen(check))) {
       // Each node sends its events to the leader itself, so all must know the new stream.
       const others = directory.dataNodes().map(async (node) => findHost(node.name)?.whenKnown?.());
-      const results = await Promise.allSettled([this.whenKnown(), ...others]);
+      const results = await Promise.allSettled([this.whenKnownToPeers(), ...others]);
       if (results.every((one) => one.status === 'fulfilled' && one.value !== false)) return;
     }
     logger.warn('a removed stream may miss events, because its resource has not made it again on all nodes yet', {
@@ -623,7 +627,7 @@ export class NodeStreams implements Streams {
   async #create(name: string, definition: StoredDefinition): Promise<void> {
     const { self, local } = this.#parts;
     if (local !== undefined) await this.#waitForStartingPeers(name);
-    let withdrawIntent = local?.announce(name);
+    let withdrawIntent = local?.declareCreationIntent(name);
     // Runs after each round of queries, with the other nodes that intend to create the stream. It withdraws this node's
     // intent if one of them has a smaller name, and announces it otherwise. It returns whether the round counts, which
     // is so only if the intent was announced while the round ran.
@@ -631,7 +635,7 @@ export class NodeStreams implements Streams {
       if (local === undefined) return true;
       const wasAnnounced = withdrawIntent !== undefined;
       withdrawIntent?.();
-      withdrawIntent = creators.some((node) => node < self) ? undefined : local.announce(name);
+      withdrawIntent = creators.some((node) => node < self) ? undefined : local.declareCreationIntent(name);
       return wasAnnounced;
     };
     try {
@@ -658,14 +662,14 @@ export class NodeStreams implements Streams {
 
   /** Creates a stream that the directory does not list. `possibleHolder` is a node that may still have it, if any. */
   async #createNew(name: string, requested: StoredDefinition, possibleHolder: string | undefined): Promise<void> {
-    const { local, usualCopies } = this.#parts;
+    const { local, defaultReplicationFactor: usualCopies } = this.#parts;
     const defaultReplicas = usualCopies?.();
     // If the stream may exist on another node, only an unreplicated stream is created anyway, because two of those are
     // merged later. A partition never is: an empty one would make the results of the whole stream incomplete.
     const mustWait = defaultReplicas !== undefined || requested.strict === true || requested.partition !== undefined;
     if (possibleHolder !== undefined && mustWait) throw createNotServedError(name, possibleHolder);
     if (requested.partitions !== undefined) return this.partitions.createFirst(name, requested, requested.partitions);
-    const definition = resolveReplication(requested, { usual: defaultReplicas });
+    const definition = resolveReplication(requested, { defaultReplicas: defaultReplicas });
     const leader = this.#chooseLeader(name, definition);
     if (leader === undefined) {
       throw new ClusterError(
@@ -675,7 +679,7 @@ export class NodeStreams implements Streams {
     }
     await this.#checkSources(name, definition);
     await leader.create(name, definition);
-    if (local !== undefined) await this.whenKnown();
+    if (local !== undefined) await this.whenKnownToPeers();
     await this.#waitForPlace(name);
     await this.#conflicts?.check(name);
   }
@@ -693,7 +697,7 @@ export class NodeStreams implements Streams {
    * another one by rendezvous hashing. Partitions are spread over all nodes.
    */
   #chooseLeader(name: string, definition: StreamDefinition): StreamHost | undefined {
-    const { self, local, directory, findHost, usualCopies } = this.#parts;
+    const { self, local, directory, findHost, defaultReplicationFactor: usualCopies } = this.#parts;
     const partition = partitionOf(definition);
     if (partition === undefined && (local !== undefined || usualCopies?.() === undefined)) return local;
     const nodes = directory.dataNodes().flatMap((node) => (node.isLeaving ? [] : [node.name]));
@@ -716,7 +720,7 @@ export class NodeStreams implements Streams {
   }
 
   /** Resolves with true once every peer knows the streams that this node leads, or with false if one is slow. */
-  whenKnown(): Promise<boolean> {
+  whenKnownToPeers(): Promise<boolean> {
     return waitFor(this.#parts.clock, announceWaitMs, (done) => this.#parts.directory.whenKnown(done));
   }
 
@@ -742,7 +746,7 @@ export class NodeStreams implements Streams {
    * unavailable, so that the stream stays known.
    */
   async #areReplicasLost(name: string): Promise<boolean> {
-    const { isGivenUp, clock, logger } = this.#parts;
+    const { areReplicasLost: isGivenUp, clock, logger } = this.#parts;
     try {
       return (
         isGivenUp !== undefined && (await within(clock, registryWaitMs, isGivenUp(name), 'the registry is silent'))
@@ -758,7 +762,7 @@ export class NodeStreams implements Streams {
    * whose replicas are all offline.
    */
   async #findListedNode(name: string): Promise<string | undefined> {
-    const { findListedNode, usualCopies, directory, clock, logger } = this.#parts;
+    const { findListedNode, defaultReplicationFactor: usualCopies, directory, clock, logger } = this.#parts;
     if (findListedNode === undefined || this.#isKnown(name)) return undefined;
     try {
       const listed = await within(clock, queryTimeoutMs, findListedNode(name), 'the registry is silent');
@@ -801,7 +805,7 @@ export class NodeStreams implements Streams {
    * without a leader. A node that does not respond in time counts as offline.
    */
   async #findUnlistedReplicas(name: string): Promise<Record<'holders' | 'creators', readonly string[]>> {
-    const { self, servers, findHost, clock } = this.#parts;
+    const { self, listStreamNodes: servers, findHost, clock } = this.#parts;
     const nodes = (servers?.() ?? []).filter((node) => node !== self && findHost(node) !== undefined);
     const replicas: string[] = [];
     const creators: string[] = [];

@@ -1,7 +1,7 @@
 /**
  * Declares the commands `scalebus stream` and `scalebus consumer`, and their HTTP routes. In each operation, `wire` is
  * the RPC method that does the work, `right` the required permission, and `tenants` the translation for a tenant's
- * login. `answer` replaces the default handling of an HTTP request, and `relay` restricts the calls of a command with a
+ * login. `handleHttp` replaces the default handling of an HTTP request, and `relay` restricts the calls of a command with a
  * login. `commands` names CLI commands with the same purpose, and `differs` documents how the route differs from them.
  */
 
@@ -128,7 +128,7 @@ export const operations = [
       items({ stream: name, ...withoutUndefined({ from, partition, topics, untilNow }) }),
     http: 'GET /api/streams/{stream}/events',
     right: (input, caller) => caller.require('follow', input.stream),
-    answer: async (input, { node, clock, invoke, options, holdItems }) => {
+    handleHttp: async (input, { node, clock, invoke, options, holdItems }) => {
       let from: Start = input.from ?? 'start';
       const { partition } = input;
       if (input.last === true) {
@@ -175,7 +175,7 @@ export const operations = [
       ),
     }),
     wire: wires.define,
-    answer: (input, { invoke }) => invoke(wires.define, rejectFileStreams(input)),
+    handleHttp: (input, { invoke }) => invoke(wires.define, rejectFileStreams(input)),
     relay: (input, { call }) => call(rejectFileStreams(input)),
     http: 'POST /api/streams/{stream}/define',
     cli: {
@@ -209,7 +209,8 @@ export const operations = [
     http: 'POST /api/streams/{stream}/append',
     audit: ['topic'],
     recorded: { isFrequent: true },
-    answer: (input, { invoke, caller, trace }) => invoke(wires.append, checkAppend(withTrace(input, trace), caller)),
+    handleHttp: (input, { invoke, caller, trace }) =>
+      invoke(wires.append, checkAppend(withTrace(input, trace), caller)),
     relay: (input, { call, caller }) => call(checkAppend(input, caller)),
     cli: {
       usage: 'stream append <stream> [value]',
@@ -231,7 +232,7 @@ export const operations = [
     summary: 'delete a stream with its records and consumers',
     input: fields({ stream, yes: flag('--yes', 'also if a running history or bridge needs it', boolean()) }),
     wire: wires.remove,
-    answer: async (input, { invoke }) => {
+    handleHttp: async (input, { invoke }) => {
       await invoke(wires.remove, rejectFileStreams(input));
     },
     relay: (input, { call }) => call(rejectFileStreams(input)),
@@ -283,7 +284,7 @@ export const operations = [
       ),
     }),
     wire: wires.reset,
-    answer: (input, { invoke }) => invoke(wires.reset, rejectFileStreams(input)),
+    handleHttp: (input, { invoke }) => invoke(wires.reset, rejectFileStreams(input)),
     relay: (input, { call }) => call(rejectFileStreams(input)),
     tenants: { input: toClusterStreamName, output: unchanged },
     http: 'POST /api/streams/{stream}/reset',

@@ -15,7 +15,7 @@ export interface OriginPosition {
    * The end of this stream's own log when `next` was current. The origin's records before `next` are all stored below
    * this sequence, so a search for newer ones can start here.
    */
-  readonly seenAt: number;
+  readonly localSequence: number;
 }
 
 /**
@@ -79,11 +79,13 @@ export class Origins {
     this.#checkpointMark = 1 + (corruptionId ?? 0);
     // Drop the rows that are ahead of the log, which has lost its end. Those positions must be recovered from the
     // records.
-    const ahead = Array.from(table.entries()).filter(([, bytes]) => bytesToPosition(bytes).seenAt > leader.log.next);
+    const ahead = Array.from(table.entries()).filter(
+      ([, bytes]) => bytesToPosition(bytes).localSequence > leader.log.next,
+    );
     if (ahead.length > 0) table.delete(checkpointKey);
     for (const [origin] of ahead) table.delete(origin);
     const checkpoint = table.has(checkpointKey) ? bytesToPosition(table.get(checkpointKey)) : undefined;
-    if (checkpoint?.next === this.#checkpointMark) this.#checkpointAt = checkpoint.seenAt;
+    if (checkpoint?.next === this.#checkpointMark) this.#checkpointAt = checkpoint.localSequence;
   }
 
   /**
@@ -109,9 +111,9 @@ export class Origins {
    * Notes that records of an origin have arrived through the merge after a network partition, and not through a
    * transfer.
    */
-  merged({ log, next }: BatchOrigin): void {
-    this.#noteIfWithoutRow(log, this.#checkpointAt ?? 1);
-    this.#mergedNext.set(log, Math.max(next, this.#mergedNext.get(log) ?? 1));
+  merged({ log: originId, next }: BatchOrigin): void {
+    this.#noteIfWithoutRow(originId, this.#checkpointAt ?? 1);
+    this.#mergedNext.set(originId, Math.max(next, this.#mergedNext.get(originId) ?? 1));
   }
 
   #nextOf(origin: string): number {
@@ -143,7 +145,7 @@ export class Origins {
       next = batch.next;
     }
     next = Math.max(next, transfer.next);
-    const position = { next, seenAt: this.#log.next };
+    const position = { next, localSequence: this.#log.next };
     this.#positions.set(transfer.log, position);
     return position;
   }
@@ -152,16 +154,16 @@ export class Origins {
   save(origin: string, position: OriginPosition): void {
     this.#table.put(origin, positionToBytes(position));
     this.#originsWithoutRow.delete(origin);
-    const { seenAt } = position;
+    const { localSequence } = position;
     // Every `checkpointStep` records, give each remaining origin a row, and then advance the checkpoint. Such a row has
     // `next: 1`, and only says where `#load` must start scanning for the true position.
-    if (!this.#hasScannedOrigins || seenAt < (this.#checkpointAt ?? 1) + checkpointStep) return;
+    if (!this.#hasScannedOrigins || localSequence < (this.#checkpointAt ?? 1) + checkpointStep) return;
     for (const [other, from] of this.#originsWithoutRow) {
-      this.#table.put(other, positionToBytes({ next: 1, seenAt: from }));
+      this.#table.put(other, positionToBytes({ next: 1, localSequence: from }));
     }
     this.#originsWithoutRow.clear();
-    this.#table.put(checkpointKey, positionToBytes({ next: this.#checkpointMark, seenAt }));
-    this.#checkpointAt = seenAt;
+    this.#table.put(checkpointKey, positionToBytes({ next: this.#checkpointMark, localSequence }));
+    this.#checkpointAt = localSequence;
   }
 
   /** Notes that an origin without a row may have records from the local sequence `from` on. */
@@ -191,28 +193,28 @@ export class Origins {
     // there is a checkpoint, which makes it cheap. The checkpoint can advance only after a scan, and that keeps the
     // next one short.
     if (!this.#table.has(origin) || this.#checkpointAt !== undefined) await this.#scanForOrigins();
-    const initialPosition = { next: 1, seenAt: this.#originsWithoutRow.get(origin) ?? this.#log.end };
+    const initialPosition = { next: 1, localSequence: this.#originsWithoutRow.get(origin) ?? this.#log.end };
     const stored = this.#table.has(origin) ? bytesToPosition(this.#table.get(origin)) : initialPosition;
     let { next } = stored;
-    await scanLog(this.#log, Math.max(this.#log.first, stored.seenAt), (batch) => {
+    await scanLog(this.#log, Math.max(this.#log.first, stored.localSequence), (batch) => {
       if (batch.origin?.log === origin) next = Math.max(next, batch.origin.next);
     });
-    this.#positions.set(origin, { next, seenAt: this.#log.end });
+    this.#positions.set(origin, { next, localSequence: this.#log.end });
   }
 }
 
 /** Converts a transferred batch for appending: adds its origin, and drops the records that this stream already has. */
-function toNewBatch(log: string, batch: RecordBatch, next: number): NewBatch {
+function toNewBatch(originId: string, batch: RecordBatch, next: number): NewBatch {
   const { life, timeMs } = batch;
   const duplicateCount = Math.max(0, next - batch.first);
   const count = batch.count - duplicateCount;
   if (count <= 0) throw new ClusterError('invalid-value', `a transfer ends at ${batch.next} and has fewer records`);
-  const origin = { log, life, first: batch.first + duplicateCount, next: batch.next };
+  const origin = { log: originId, life, first: batch.first + duplicateCount, next: batch.next };
   const body = duplicateCount === 0 ? batch.body : sliceRecords(batch.body, duplicateCount, batch.count);
   return { body, count, timeMs, origin };
 }
 
-function positionToBytes({ next, seenAt }: OriginPosition): Uint8Array {
+function positionToBytes({ next, localSequence: seenAt }: OriginPosition): Uint8Array {
   const writer = new ByteWriter(16);
   writer.varint(next);
   writer.varint(seenAt);
@@ -220,7 +222,7 @@ function positionToBytes({ next, seenAt }: OriginPosition): Uint8Array {
 }
 
 function bytesToPosition(bytes: Uint8Array | undefined): OriginPosition {
-  if (bytes === undefined) return { next: 1, seenAt: 1 };
+  if (bytes === undefined) return { next: 1, localSequence: 1 };
   const reader = new ByteReader(bytes);
-  return { next: reader.varint(), seenAt: reader.varint() };
+  return { next: reader.varint(), localSequence: reader.varint() };
 }

@@ -34,7 +34,7 @@ const messagesAhead = 64;
  * Number of appends that use the old, unpacked format after a leader has ignored packed records. Packing is then tried
  * again, because the leader may have been upgraded.
  */
-const unpackedCalls = 1000;
+const unpackedFallbackCalls = 1000;
 
 /**
  * The RPC client for the streams that another node leads. `NodeStreams` has one for each such node, and uses it through
@@ -68,7 +68,7 @@ export class RemoteStreams implements StreamHost {
     // Packing gains nothing for a single record, which may also be too large to copy once more.
     if (records.length > 1 && this.#unpackedCallsLeft === 0) {
       const packed = packRecords(records);
-      const results = await this.#mapErrors(
+      const results = await this.#mapMissingService(
         this.#client.append({ stream, records: [], packed, beatOf, isBrief }, options),
       );
       const [firstResult] = results;
@@ -77,71 +77,75 @@ export class RemoteStreams implements StreamHost {
       if (isSharedReceipt) return records.map(() => firstResult);
       if (results.length > 0) return results.map(toResult);
       // No results: the leader has an older release, which ignores `packed` and saw an empty batch.
-      this.#unpackedCallsLeft = unpackedCalls;
+      this.#unpackedCallsLeft = unpackedFallbackCalls;
     }
     this.#unpackedCallsLeft = Math.max(0, this.#unpackedCallsLeft - 1);
-    return (await this.#mapErrors(this.#client.append({ stream, records, beatOf }, options))).map(toResult);
+    return (await this.#mapMissingService(this.#client.append({ stream, records, beatOf }, options))).map(toResult);
   }
 
   read(request: ReadRequest): Promise<ChunkSource> {
     const chunks = this.#client.read(request, { node: this.#node, credit: chunksAhead });
     const source = new RemoteChunks(chunks);
-    return Promise.resolve({ next: () => this.#mapErrors(source.next()), close: () => source.close() });
+    return Promise.resolve({ next: () => this.#mapMissingService(source.next()), close: () => source.close() });
   }
 
   async join(request: ConsumerRequest, sink: MemberSink): Promise<MemberPort> {
     const member = new RemoteMember(sink);
     member.send({ kind: 'join', request });
     const options = { node: this.#node, credit: messagesAhead, ...singleAttempt };
-    await this.#mapErrors(member.run(this.#client.consume(member.messages, options)));
+    await this.#mapMissingService(member.run(this.#client.consume(member.messages, options)));
     return member;
   }
 
   transferPosition(stream: string, log: string): Promise<number> {
-    return this.#mapErrors(this.#client.transferPosition({ stream, log }, { node: this.#node, ...singleAttempt }));
+    return this.#mapMissingService(
+      this.#client.transferPosition({ stream, log }, { node: this.#node, ...singleAttempt }),
+    );
   }
 
   transfer(stream: string, transfer: Transfer): Promise<number> {
     const chunk = chunkToBytes(transfer);
     const { log, from } = transfer;
-    return this.#mapErrors(this.#client.transfer({ stream, log, from, chunk }, { node: this.#node, ...singleAttempt }));
+    return this.#mapMissingService(
+      this.#client.transfer({ stream, log, from, chunk }, { node: this.#node, ...singleAttempt }),
+    );
   }
 
   info(stream: string): Promise<StreamInfo> {
-    return this.#mapErrors(this.#client.info({ stream }, { node: this.#node }));
+    return this.#mapMissingService(this.#client.info({ stream }, { node: this.#node }));
   }
 
   sourceInfo(stream: string, retries?: CallerRetries): Promise<SourceInfo> {
-    return this.#mapErrors(this.#client.info({ stream, withLives: true }, { node: this.#node, ...retries }));
+    return this.#mapMissingService(this.#client.info({ stream, withLives: true }, { node: this.#node, ...retries }));
   }
 
   acknowledge(request: ConsumerRequest, upTo: number, retries?: CallerRetries): Promise<void> {
-    return this.#mapErrors(this.#client.acknowledge({ request, upTo }, { node: this.#node, ...retries }));
+    return this.#mapMissingService(this.#client.acknowledge({ request, upTo }, { node: this.#node, ...retries }));
   }
 
   consumerInfo(request: ConsumerRequest): Promise<ConsumerInfo> {
-    return this.#mapErrors(this.#client.consumerInfo(request, { node: this.#node }));
+    return this.#mapMissingService(this.#client.consumerInfo(request, { node: this.#node }));
   }
 
   resetConsumer(request: ConsumerRequest, from: StartPoint): Promise<void> {
-    return this.#mapErrors(this.#client.resetConsumer({ request, from }, { node: this.#node }));
+    return this.#mapMissingService(this.#client.resetConsumer({ request, from }, { node: this.#node }));
   }
 
   removeConsumer(request: ConsumerRequest): Promise<void> {
-    return this.#mapErrors(this.#client.removeConsumer(request, { node: this.#node }));
+    return this.#mapMissingService(this.#client.removeConsumer(request, { node: this.#node }));
   }
 
   create(stream: string, definition: StreamDefinition): Promise<void> {
-    return this.#mapErrors(this.#client.create({ stream, definition }, { node: this.#node }));
+    return this.#mapMissingService(this.#client.create({ stream, definition }, { node: this.#node }));
   }
 
   update(stream: string, definition: StreamDefinition, onlyRaises = false): Promise<void> {
     const options = { node: this.#node, [retriedByCaller]: isFailover };
-    return this.#mapErrors(this.#client.update({ stream, definition, onlyRaises }, options));
+    return this.#mapMissingService(this.#client.update({ stream, definition, onlyRaises }, options));
   }
 
   remove(stream: string): Promise<void> {
-    return this.#mapErrors(this.#client.remove({ stream }, { node: this.#node }));
+    return this.#mapMissingService(this.#client.remove({ stream }, { node: this.#node }));
   }
 
   whenKnown(): Promise<boolean> {
@@ -152,7 +156,7 @@ export class RemoteStreams implements StreamHost {
    * Converts the `not-found` of a missing service into `unavailable`, because a starting node has a link before it has
    * the service. Only a `not-found` from the handler itself (`ran`) means that the stream does not exist.
    */
-  async #mapErrors<T>(response: Promise<T>): Promise<T> {
+  async #mapMissingService<T>(response: Promise<T>): Promise<T> {
     try {
       return await response;
     } catch (cause) {
@@ -198,7 +202,10 @@ class RemoteMember implements MemberPort {
   readonly messages: PushQueue<MemberMessage> = new PushQueue();
   readonly #sink: MemberSink;
   /** The batches of settlements that the leader has not stored yet, by message number. */
-  readonly #settling = new Map<number, { readonly resolve: () => void; readonly reject: (error: unknown) => void }>();
+  readonly #pendingSettlements = new Map<
+    number,
+    { readonly resolve: () => void; readonly reject: (error: unknown) => void }
+  >();
   #lastNumber = 0;
   #hasLeft = false;
 
@@ -228,7 +235,7 @@ class RemoteMember implements MemberPort {
   settle(settlements: readonly Settlement[]): Promise<void> {
     return new Promise((resolve, reject) => {
       const number = (this.#lastNumber += 1);
-      this.#settling.set(number, { resolve, reject });
+      this.#pendingSettlements.set(number, { resolve, reject });
       this.send({ kind: 'settle', number, settlements });
     });
   }
@@ -250,8 +257,10 @@ class RemoteMember implements MemberPort {
     } catch (error) {
       failure = error;
     }
-    for (const { reject } of this.#settling.values()) reject(markAsMayHaveRun(ClusterError.from(failure, 'link-lost')));
-    this.#settling.clear();
+    for (const { reject } of this.#pendingSettlements.values()) {
+      reject(markAsMayHaveRun(ClusterError.from(failure, 'link-lost')));
+    }
+    this.#pendingSettlements.clear();
     if (!this.#hasLeft) this.#sink.end(failure);
   }
 
@@ -259,8 +268,8 @@ class RemoteMember implements MemberPort {
     if (message.kind === 'events') {
       this.#sink.deliver({ ...message, chunk: readChunk(message.chunk) });
     } else if (message.kind === 'stored') {
-      this.#settling.get(message.number)?.resolve();
-      this.#settling.delete(message.number);
+      this.#pendingSettlements.get(message.number)?.resolve();
+      this.#pendingSettlements.delete(message.number);
     }
   }
 }

@@ -17,13 +17,13 @@ import {
 } from './scheduler.js';
 
 /** The placement role that stores scheduled events. It has one slot, so that they keep their order. */
-export const laterRole = '$later';
+export const schedulerRole = '$later';
 
 export interface ReplicatedSchedulerParts extends Pick<SchedulerParts, 'self' | 'codec' | 'clock' | 'logger'> {
   readonly placement: Placement;
   readonly sinks: Pick<Sinks, 'keepOutput'>;
   /** An id that is unique for each start of the node. */
-  readonly life: string;
+  readonly instanceId: string;
 }
 
 /** Timeout for storing an event. It is longer than a failover. */
@@ -56,10 +56,10 @@ export class ReplicatedScheduler {
   /** Joins the placement role. A cluster that never calls `publishAt` does not have the role. */
   join(): void {
     this.#role ??= this.#parts.placement.join({
-      name: laterRole,
+      name: schedulerRole,
       slots: 1,
       strict: true,
-      handle: (call) => this.#store(call),
+      handle: (call) => this.#handleScheduleCall(call),
       loaded: () => this.#load(),
       released: () => void (this.#dueQueue = new TimerQueue()),
     });
@@ -67,12 +67,12 @@ export class ReplicatedScheduler {
 
   /** Resolves when two disks or more have the event. Rejects with `disk-full` while the state store of a replica is full. */
   async schedule(event: ScheduledEvent, atMs: number): Promise<void> {
-    const { placement, life } = this.#parts;
+    const { placement, instanceId: life } = this.#parts;
     const body = scheduledEventToBytes(event, this.#parts);
     this.join();
     const key = `${atMs} ${(this.#counter += 1)} ${life}`;
     // `repeat` allows retries, which are safe because they store the same key.
-    await placement.call({ role: laterRole, key, body, repeat: true, timeoutMs: scheduleTimeoutMs });
+    await placement.call({ role: schedulerRole, key, body, repeat: true, timeoutMs: scheduleTimeoutMs });
   }
 
   stop(): void {
@@ -80,7 +80,7 @@ export class ReplicatedScheduler {
   }
 
   /** Handles a `schedule` call on the owner. The event is queued once the replicas have confirmed it. */
-  #store({ key, body }: OwnedCall): CallResult {
+  #handleScheduleCall({ key, body }: OwnedCall): CallResult {
     const dueQueue = this.#dueQueue;
     if (dueQueue.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time in this cluster`);

@@ -53,9 +53,9 @@ interface OtherNode {
 /** The sources of the values that a definition omits. */
 interface Defaults {
   /** The definition of the existing stream, if any. */
-  readonly known?: StoredDefinition | undefined;
+  readonly existing?: StoredDefinition | undefined;
   /** The default replication factor, from the node option `copies`. */
-  readonly usual: ReplicationFactor | undefined;
+  readonly defaultReplicas: ReplicationFactor | undefined;
 }
 
 /** Returns true if `copies` and `strict` come from the node option. */
@@ -66,13 +66,16 @@ export function isInherited(definition: StoredDefinition): boolean {
 /**
  * Fills in `copies` and `strict`. An omitted field keeps the value of the existing stream. Throws `invalid-options`.
  */
-export function resolveReplication(requested: StoredDefinition, { known, usual }: Defaults): StoredDefinition {
+export function resolveReplication(
+  requested: StoredDefinition,
+  { existing, defaultReplicas }: Defaults,
+): StoredDefinition {
   const base = withoutReplication(requested);
   if (!isInherited(requested) && (requested.copies !== undefined || requested.strict !== undefined)) {
-    return checkSync({ ...base, ...completeExplicit(requested, known ?? {}, usual) });
+    return checkSync({ ...base, ...completeExplicit(requested, existing ?? {}, defaultReplicas) });
   }
-  if (known !== undefined) return checkSync({ ...base, ...replicationOf(known) });
-  return usual === undefined ? base : inherit(base, usual);
+  if (existing !== undefined) return checkSync({ ...base, ...replicationOf(existing) });
+  return defaultReplicas === undefined ? base : inherit(base, defaultReplicas);
 }
 
 /** Completes a definition that gives only one of `copies` and `strict`. A strict stream has at least two replicas. */
@@ -82,7 +85,7 @@ function completeExplicit(
   defaultReplicas: ReplicationFactor | undefined,
 ): StreamDefinition {
   const strict = requested.strict ?? (existing.strict === true && requested.copies !== 1);
-  const copies = requested.copies ?? largest(existing.copies, defaultReplicas, strict ? 2 : 1);
+  const copies = requested.copies ?? largestReplicaCount(existing.copies, defaultReplicas, strict ? 2 : 1);
   if (strict) return { copies, strict };
   // Storing `copies: 1` explicitly prevents the node option from adding replicas.
   return copies > 1 || defaultReplicas !== undefined || existing.copies === 1 ? { copies } : {};
@@ -99,7 +102,7 @@ function checkSync(definition: StoredDefinition): StoredDefinition {
   throw optionError('sync', "give 'always' for a strict stream", sync);
 }
 
-function largest(...values: readonly (1 | ReplicationFactor | undefined)[]): 1 | ReplicationFactor {
+function largestReplicaCount(...values: readonly (1 | ReplicationFactor | undefined)[]): 1 | ReplicationFactor {
   return ([3, 2] as const).find((one) => values.includes(one)) ?? 1;
 }
 

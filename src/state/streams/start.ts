@@ -24,7 +24,7 @@ import { registry } from '../registry/feature.js';
 import { durablePublisherOf } from '../sinks/api/durable-publisher-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
-import { ReplicatedScheduler, laterRole } from './replicated-scheduler.js';
+import { ReplicatedScheduler, schedulerRole } from './replicated-scheduler.js';
 import { areReplicasLost, findListedNode } from './replication/strict-entry.js';
 import { ForeignSinks } from './foreign-sinks.js';
 import { findDefaultReplicationFactor } from './replication-settings.js';
@@ -67,8 +67,8 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const codec = createMsgpackCodec(host.options, host.environment.logger);
   const { clock, logger, secrets } = environment;
   // Persists the last known leader of each stream, so that a stream whose leader is offline is not created again.
-  const leaders = storage && new RetryingTable(createExemptTable(storage.state, 'stream homes'), clock);
-  const directory = new StreamDirectory(self, streamTable, leaders);
+  const lastKnownLeaders = storage && new RetryingTable(createExemptTable(storage.state, 'stream homes'), clock);
+  const directory = new StreamDirectory(self, streamTable, lastKnownLeaders);
   const owners = new StreamOwners(dataOwnersOf(host), clock);
   const logs = storage && openLogs(host, storage, owners);
   let isStarting = true;
@@ -86,7 +86,10 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   // Register the service before opening the logs, which takes time. If a node of an older release called in the
   // meantime and found no service, it would conclude that the stream it wanted had been removed.
   if (local !== undefined) {
-    const handlers = { ...streamHandlers(local, durablePublisherOf(host)), whenKnown: () => streams.whenKnown() };
+    const handlers = {
+      ...streamHandlers(local, durablePublisherOf(host)),
+      whenKnown: () => streams.whenKnownToPeers(),
+    };
     rpc.register(streamContract, handlers, { id: 'node' });
   }
   await streams.start();
@@ -110,11 +113,13 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   await local?.findLostDefinitions();
   isStarting = false;
   extension.start(codec);
-  const sinks = durablePublisherOf(host);
+  const durablePublisher = durablePublisherOf(host);
   // With replication, a device report is acknowledged only when the streams that record its topic have stored it. A
   // leader with replication registers its streams for that itself. `ForeignSinks` registers those whose leaders still
   // run without replication.
-  const foreignSinks = sinks && new ForeignSinks(directory, sinks, environment, (name) => streams.forgetRemoved(name));
+  const foreignSinks =
+    durablePublisher &&
+    new ForeignSinks(directory, durablePublisher, environment, (name) => streams.forgetRemoved(name));
   const removeLagSource = local && lagsOf(host).add(() => findStreamLags(local, clock));
   const stop = async (): Promise<void> => {
     removeLagSource?.();
@@ -124,7 +129,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
     try {
       await replicated?.stop(host.drainMs);
     } finally {
-      await streams.stop().finally(() => leaders?.stop());
+      await streams.stop().finally(() => lastKnownLeaders?.stop());
     }
   };
   return { streams, directory, stop };
@@ -140,7 +145,7 @@ function openLogs(host: FeatureHost, { logs, state }: NonNullable<FeatureHost['s
 /**
  * Starts the replicated scheduler for `publishAt`, or returns `undefined` without replication. The scheduler stores its
  * events through placement, which replicates records in namespaces called roles. A node joins the scheduler's role
- * (`laterRole`) only once the cluster has had a scheduled event.
+ * (`schedulerRole`) only once the cluster has had a scheduled event.
  */
 async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<ReplicatedScheduler | undefined> {
   const { name: self, environment, storage, stopRequested } = host;
@@ -151,7 +156,7 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Repl
   const running = await host.use(placement);
   const scheduler = new ReplicatedScheduler({
     self,
-    life: instanceId,
+    instanceId: instanceId,
     clock,
     logger,
     codec,
@@ -159,15 +164,15 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Repl
     placement: running.placement,
   });
   const join = (): void => (stopRequested.cancelled ? undefined : scheduler.join());
-  if (hasStoredRole(storage.state, laterRole)) join();
+  if (hasStoredRole(storage.state, schedulerRole)) join();
   // Join when a row for the role appears in the placement table, which means that another node has joined it. Wait
   // until the end of this turn of the event loop, so that placement has processed that row first.
-  stopRequested.listen(watchRole(host.clusterParts.placementTable, laterRole, () => clock.afterTurn(join)));
+  stopRequested.listen(watchRole(host.clusterParts.placementTable, schedulerRole, () => clock.afterTurn(join)));
   return scheduler;
 }
 
 /** Returns a member whose release does not support partitions, if any. */
-function findEarlierMember({ clusterParts: { membership, links } }: FeatureHost): string | undefined {
+function findOutdatedMember({ clusterParts: { membership, links } }: FeatureHost): string | undefined {
   return findMissingCapability(membership.members(), byHello(links, partitionsCapability, 'capable'))[0];
 }
 
@@ -184,7 +189,10 @@ interface StreamParts {
 /** Creates the functions with which streams learn about other nodes: which serve streams, and how to reach them. */
 function createClusterQueries(
   host: FeatureHost<StreamsHostOptions>,
-): Pick<NodeStreamsParts, 'isSilent' | 'isGivenUp' | 'findListedNode' | 'findHost' | 'servers' | 'hasStartingPeer'> {
+): Pick<
+  NodeStreamsParts,
+  'isUnresponsive' | 'areReplicasLost' | 'findListedNode' | 'findHost' | 'listStreamNodes' | 'hasStartingPeer'
+> {
   const { clusterParts } = host;
   const { rpc, links } = clusterParts;
   const client = rpc.client(streamContract);
@@ -195,17 +203,19 @@ function createClusterQueries(
     hosts.set(node, remote);
     return remote;
   };
-  const servers = (): readonly string[] => rpc.instances(streamContract.name).map(({ node }) => node);
+  const listServingNodes = (): readonly string[] => rpc.instances(streamContract.name).map(({ node }) => node);
   return {
     findHost,
-    servers,
-    isSilent: (node) => links.watch.measureUnresponsiveMs(node) > 0,
-    isGivenUp: (stream) => areReplicasLost(host.api(registry), stream),
+    listStreamNodes: listServingNodes,
+    isUnresponsive: (node) => links.watch.measureUnresponsiveMs(node) > 0,
+    areReplicasLost: (stream) => areReplicasLost(host.api(registry), stream),
     findListedNode: async (stream) =>
       host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined,
     // True while a member that may store streams has no link to this node, or does not serve streams yet.
     hasStartingPeer: () =>
-      findStoringMembers(clusterParts).some((node) => findHost(node) === undefined || !servers().includes(node)),
+      findStoringMembers(clusterParts).some(
+        (node) => findHost(node) === undefined || !listServingNodes().includes(node),
+      ),
   };
 }
 
@@ -217,7 +227,7 @@ function createStreams(
   const { bus, contexts } = clusterParts;
   const { clock, logger, metrics } = environment;
   // Both are set only at an edge: its name, and a function that protects the records that the hub may still need.
-  const { edge, hold } = extension;
+  const { edge, hold: protectUnsentRecords } = extension;
   const defaultReplicas = () =>
     findDefaultReplicationFactor(storage && { copies: replicationFactorOf(host) }, directory.dataNodes());
   const shared = {
@@ -229,7 +239,7 @@ function createStreams(
     logger,
     bus,
     concerns: healthOf(host),
-    usualCopies: defaultReplicas,
+    defaultReplicationFactor: defaultReplicas,
     owners,
     sinks: durablePublisherOf(host),
   };
@@ -241,7 +251,7 @@ function createStreams(
       ? undefined
       : new LocalStreams({
           ...shared,
-          ...(hold && { hold }),
+          ...(protectUnsentRecords && { protectUnsentRecords }),
           findLeader,
           newId: () => bytesToHex(environment.secrets.randomBytes(16), 0, 16),
           metrics,
@@ -255,7 +265,7 @@ function createStreams(
   const otherParts = {
     stopping: host.stopping,
     heapLimitBytes: environment.readHeap?.().limitBytes,
-    findEarlierMember: () => findEarlierMember(host),
+    findOutdatedMember: () => findOutdatedMember(host),
   };
   const streams = new NodeStreams({
     ...shared,

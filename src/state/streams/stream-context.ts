@@ -44,7 +44,7 @@ export interface LocalStreamsParts {
    * At an edge: protects the records that the hub may still need. Called for each log before anything is deleted from
    * it.
    */
-  readonly hold?: (log: Log) => void;
+  readonly protectUnsentRecords?: (log: Log) => void;
   /**
    * Returns the leader of a stream, or `undefined` for an unknown stream. Throws `unavailable` while the leader is
    * offline.
@@ -61,7 +61,7 @@ export interface LocalStreamsParts {
   /** Raises health warnings. */
   readonly concerns: NodeHealth;
   /** Returns the replication factor of a stream whose definition has none. */
-  readonly usualCopies?: () => ReplicationFactor | undefined;
+  readonly defaultReplicationFactor?: () => ReplicationFactor | undefined;
   /**
    * The durable publisher, which holds back the acknowledgement of a device report until the streams have it. Set only
    * with replication.
@@ -91,7 +91,7 @@ export interface NodeStreamParts {
    * A lock that lets an event that is suspected of crashing the process be handled alone, while no other consumer of
    * the node handles one.
    */
-  readonly turns: ExclusiveTurns;
+  readonly exclusiveTurns: ExclusiveTurns;
   /** The heap size at which the process runs out of memory. */
   readonly heapLimitBytes?: number | undefined;
   /** The memory budget of readers. Set only if the heap limit is known. */
@@ -101,11 +101,11 @@ export interface NodeStreamParts {
   /** Returns the name of a stream's leader, even while it is offline. */
   readonly leaderOf: (stream: string) => string | undefined;
   /** Returns true while a member does not respond on its link, although other members respond on theirs. */
-  readonly isSilent: (node: string) => boolean;
+  readonly isUnresponsive: (node: string) => boolean;
   /** Returns true for a replicated stream, whose leader can change. */
   readonly isReplicated: (stream: string) => boolean;
   /** Returns true for a stream that can have two leaders in a network partition. */
-  readonly canMerge: (stream: string) => boolean;
+  readonly canHaveTwoLeaders: (stream: string) => boolean;
 }
 
 /** The store for a leader's consumers and positions. */
@@ -120,9 +120,9 @@ export interface ReplicatedStorage {
   readonly log: Log;
   readonly state: StreamState;
   /** Reads like `log`, but waits at corrupt records while a node that may have them is offline. */
-  readonly patientLog: Pick<Log, 'read'>;
+  readonly repairAwaitingLog: Pick<Log, 'read'>;
   /** The local log, without waiting for followers. */
-  readonly ownLog: Log;
+  readonly localLog: Log;
   /** Returns the number of nodes that have the most recently confirmed records. */
   readonly replicaCount: () => number;
   /** Returns the followers that have every confirmed record. */

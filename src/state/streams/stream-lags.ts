@@ -31,7 +31,7 @@ export function findStreamLags(local: LocalStreams, clock: Clock): readonly Part
     }
     // A bridge reports the lag of its queue itself.
     if (stream.startsWith('bridge.')) return [];
-    return hosted.consumerReadings().map(({ labels: { consumer }, values }) => ({
+    return hosted.sampleConsumerMetrics().map(({ labels: { consumer }, values }) => ({
       kind: 'consumer',
       name: `${consumer} of ${stream}`,
       waiting: values['waiting'] ?? 0,

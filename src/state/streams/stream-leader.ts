@@ -55,10 +55,10 @@ export class StreamLeader {
   readonly log: Log;
   readonly #durability: Durability;
   /** The limits at which appends are rejected. Set only with `whenFull: refuse`. */
-  readonly #refusalLimits: Partial<StreamRetention> | undefined;
+  readonly #sizeLimits: Partial<StreamRetention> | undefined;
   /** The replicated storage. `undefined` for an unreplicated stream. */
   readonly replicated: ReplicatedStorage | undefined;
-  readonly #capacity: IndexCapacity | undefined;
+  readonly #indexCapacity: IndexCapacity | undefined;
   #watcher: RecordWatcher | undefined;
   #generations: LogGenerations | undefined;
   /**
@@ -68,10 +68,10 @@ export class StreamLeader {
   /** The index of each topic's newest sequence, for `expect`. */
   #newestSequences: TopicHeads | undefined;
   /** The index of the records to retain. Set only with `retention.eventsPerTopic`. */
-  readonly newest: NewestPerTopic | undefined;
+  readonly newestPerTopic: NewestPerTopic | undefined;
   readonly #cleaner: TopicCleaner | undefined;
   /** The error with which all writes fail after `refuse`. */
-  #refusal: ClusterError | undefined;
+  #rejectionError: ClusterError | undefined;
   /**
    * The cached error for a full stream. Thousands of appends can fail with it at a time, and creating stack traces
    * would be most of their cost.
@@ -90,25 +90,25 @@ export class StreamLeader {
     storage: Log | ReplicatedStorage,
     { logger, capacity }: LeaderParts,
   ) {
-    const log = 'ownLog' in storage ? storage.log : storage;
-    this.replicated = 'ownLog' in storage ? storage : undefined;
+    const log = 'localLog' in storage ? storage.log : storage;
+    this.replicated = 'localLog' in storage ? storage : undefined;
     this.name = name;
     this.definition = definition;
     this.log = log;
-    this.#capacity = capacity;
+    this.#indexCapacity = capacity;
     const perTopic = definition.retention?.eventsPerTopic;
     if (perTopic !== undefined) {
-      this.newest = new NewestPerTopic(this.#ownLog, perTopic, this.indexOwner);
-      this.#cleaner = new TopicCleaner(name, log, this.newest, logger);
+      this.newestPerTopic = new NewestPerTopic(this.#ownLog, perTopic, this.indexOwner);
+      this.#cleaner = new TopicCleaner(name, log, this.newestPerTopic, logger);
     }
     this.#durability = durabilities[syncOf(definition)];
     const refuses = definition.whenFull === 'refuse' && definition.retention !== undefined;
-    this.#refusalLimits = refuses ? retentionOf(definition) : undefined;
+    this.#sizeLimits = refuses ? retentionOf(definition) : undefined;
   }
 
   /** The stream and the heap budget to which the indexes of this leader are charged. */
   get indexOwner(): IndexOwner {
-    return { stream: this.name, capacity: this.#capacity };
+    return { stream: this.name, capacity: this.#indexCapacity };
   }
 
   /**
@@ -167,41 +167,41 @@ export class StreamLeader {
     const { topic, head, expect } = record;
     const sequence = head.id === undefined ? undefined : this.#ids?.find(head.id);
     if (sequence !== undefined) return { sequence, repeated: true };
-    if (expect !== undefined) this.#checkNewest(topic, expect);
+    if (expect !== undefined) this.#checkExpect(topic, expect);
     return { sequence: this.write(record), repeated: false };
   }
 
   /** With `eventsPerTopic`, loads the index of the newest records, and starts deleting superseded ones. */
   async open(): Promise<void> {
-    await this.newest?.load();
+    await this.newestPerTopic?.load();
     void this.#cleaner?.check();
   }
 
   /** Opens the stream, and then runs `start`. If either fails, the indexes release their heap budget. */
-  async openFor<Result>(start: () => Promise<Result>): Promise<Result> {
+  async openThen<Result>(start: () => Promise<Result>): Promise<Result> {
     try {
       await this.open();
       return await start();
     } catch (error) {
-      this.release();
+      this.releaseIndexes();
       throw error;
     }
   }
 
   /** Rejects all further records with `error`. */
   refuse(error: ClusterError): void {
-    this.#refusal = error;
-    this.release();
+    this.#rejectionError = error;
+    this.releaseIndexes();
   }
 
   /** Releases the heap budget of the indexes. */
-  release(): void {
-    for (const index of [this.#ids, this.#newestSequences, this.newest, this.#watcher?.ids]) index?.release();
+  releaseIndexes(): void {
+    for (const index of [this.#ids, this.#newestSequences, this.newestPerTopic, this.#watcher?.ids]) index?.release();
   }
 
   /** Appends a record, and returns its sequence synchronously. The record is durable only when `stored()` resolves. */
   write({ topic, head, value }: ReceivedRecord, timing?: WriteTiming): number {
-    if (this.#refusal !== undefined) throw this.#refusal;
+    if (this.#rejectionError !== undefined) throw this.#rejectionError;
     // A gap record (`missed`), which marks a period of missing events, is written even if the stream is full.
     if (head.missed === undefined) this.checkCapacity();
     this.#generations?.begin();
@@ -215,7 +215,7 @@ export class StreamLeader {
 
   /** Appends a batch of records that come from another log. */
   writeBatch(batch: NewBatch): void {
-    if (this.#refusal !== undefined) throw this.#refusal;
+    if (this.#rejectionError !== undefined) throw this.#rejectionError;
     this.#generations?.begin();
     const first = this.log.appendBatch(batch);
     if (!this.#hasIndex) return;
@@ -233,7 +233,7 @@ export class StreamLeader {
    * Sets the generations of the log, which give the records of each opening an id of their own. A generation begins
    * before its first record is written, and is stored before that record is confirmed.
    */
-  useLives(generations: LogGenerations): void {
+  setGenerations(generations: LogGenerations): void {
     this.#generations = generations;
   }
 
@@ -249,8 +249,8 @@ export class StreamLeader {
   }
 
   hasCapacity(): boolean {
-    if (this.#refusalLimits === undefined) return true;
-    const { events = Infinity, bytes = Infinity } = this.#refusalLimits;
+    if (this.#sizeLimits === undefined) return true;
+    const { events = Infinity, bytes = Infinity } = this.#sizeLimits;
     const { first, next } = this.log;
     if (next - first >= events) return false;
     if (bytes === Infinity) return true;
@@ -265,7 +265,7 @@ export class StreamLeader {
 
   /** The local log. The indexes read it because they must include unconfirmed records. */
   get #ownLog(): Log {
-    return this.replicated?.ownLog ?? this.log;
+    return this.replicated?.localLog ?? this.log;
   }
 
   get #hasIndex(): boolean {
@@ -273,7 +273,7 @@ export class StreamLeader {
       this.#watcher !== undefined ||
       this.#ids !== undefined ||
       this.#newestSequences !== undefined ||
-      this.newest !== undefined
+      this.newestPerTopic !== undefined
     );
   }
 
@@ -281,7 +281,7 @@ export class StreamLeader {
     this.#watcher?.ids.add(record);
     this.#ids?.add(record);
     this.#newestSequences?.add(record);
-    this.newest?.add(record);
+    this.newestPerTopic?.add(record);
     this.#cleaner?.added();
   }
 
@@ -306,7 +306,7 @@ export class StreamLeader {
     this.#newestSequences?.release();
     this.#ids = undefined;
     this.#newestSequences = undefined;
-    this.newest?.invalidate();
+    this.newestPerTopic?.invalidate();
     void this.#cleaner?.check();
   }
 
@@ -334,7 +334,7 @@ export class StreamLeader {
   /** Waits for an index to be read, and makes all appends wait meanwhile through `#loading`. */
   #load(index: StreamIndex, reading = index.ready): Promise<void> {
     // `refuse` has already released the other indexes, so one that is created later must not keep its heap budget.
-    if (this.#refusal !== undefined) index.release();
+    if (this.#rejectionError !== undefined) index.release();
     this.#loading = this.#awaitIndex(index, reading).finally(() => {
       this.#loading = undefined;
     });
@@ -354,7 +354,7 @@ export class StreamLeader {
     }
   }
 
-  #checkNewest(topic: string, expect: number): void {
+  #checkExpect(topic: string, expect: number): void {
     const newest = this.#newestSequences?.get(topic) ?? 0;
     if (newest <= expect) return;
     const text = `stream ${this.name} has record ${newest} on ${topic}, newer than the expected ${expect}`;

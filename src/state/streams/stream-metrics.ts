@@ -79,8 +79,8 @@ export class StreamMetrics {
   /** Updates the metrics now. Also called before a stream is closed, so that no count is lost. */
   update(): void {
     const streams = [...this.#streams()];
-    this.#ofStreams.update(streams.map((stream) => stream.reading()));
-    const consumers = streams.flatMap((stream) => stream.consumerReadings());
+    this.#ofStreams.update(streams.map((stream) => stream.sampleMetrics()));
+    const consumers = streams.flatMap((stream) => stream.sampleConsumerMetrics());
     this.#ofConsumers.update(consumers);
     // Export the total separately. The number of series is limited, so many consumers may be folded into one series,
     // and summing the series would not give the total. A bridge reports its queue itself.

@@ -43,28 +43,28 @@ function listLimitingIds(stream: string): readonly string[] {
  * limits were lowered on a low disk, may use it, because it must write before it can delete.
  */
 export class StreamOwners {
-  readonly #owners: DataOwners;
+  readonly #resources: DataOwners;
   readonly #clock: Clock;
   readonly #shrinksUntilMs = new Map<string, number>();
 
   constructor(owners: DataOwners, clock: Clock) {
-    this.#owners = owners;
+    this.#resources = owners;
     this.#clock = clock;
   }
 
   /** Returns true if a resource would recreate the stream after a removal. */
   isDeclared(stream: string): boolean {
-    return listOwnerIds(stream).some((id) => this.#owners.exists(id));
+    return listOwnerIds(stream).some((id) => this.#resources.exists(id));
   }
 
   /** Resolves with true if a resource of the kind `stream` has this name, even one that runs only on other nodes. */
   hasResource(stream: string): Promise<boolean> {
-    return this.#owners.stillExists(`stream/${stream}`);
+    return this.#resources.stillExists(`stream/${stream}`);
   }
 
   /** Returns true if disk space is low. The node then does not retain the hidden records of grace periods. */
   isDiskLow(): boolean {
-    return this.#owners.isDiskLow();
+    return this.#resources.isDiskLow();
   }
 
   /**
@@ -77,7 +77,7 @@ export class StreamOwners {
     const stopsRefusing = before.whenFull === 'refuse' && after.whenFull !== 'refuse';
     // A change frees space if it lowers a retention limit (`texts` has one description for each), or lets a full stream
     // drop its oldest records instead of refusing new ones.
-    if (!this.#owners.isDiskLow() || (!stopsRefusing && findRetentionLoss(before, after).texts.length === 0)) return;
+    if (!this.#resources.isDiskLow() || (!stopsRefusing && findRetentionLoss(before, after).texts.length === 0)) return;
     this.#shrinksUntilMs.set(stream, nowMs + shrinkMs);
   }
 
@@ -87,9 +87,9 @@ export class StreamOwners {
    * to its definition and calls `noteChange`.
    */
   isShrinking(stream: string): boolean {
-    if (!this.#owners.isDiskLow()) return false;
+    if (!this.#resources.isDiskLow()) return false;
     if (this.#clock.now() < (this.#shrinksUntilMs.get(stream) ?? -Infinity)) return true;
-    return listLimitingIds(stream).some((id) => this.#owners.listGraces(id).length > 0);
+    return listLimitingIds(stream).some((id) => this.#resources.listGracePeriods(id).length > 0);
   }
 
   /** Implements `StateStore.usesReserve`: the state of a shrinking stream may use the disk reserve. */
@@ -129,17 +129,21 @@ export class StreamOwners {
 
   /** Returns the limits from before the retention was lowered, or `undefined` if the stream is in no grace period. */
   #findGrace(stream: string): LogGrace | undefined {
-    const limits = this.#owners.findEarlierLimits(listLimitingIds(stream));
-    if (limits === undefined) return undefined;
+    const earlierLimits = this.#resources.findLimitsDuringGrace(listLimitingIds(stream));
+    if (earlierLimits === undefined) return undefined;
     // The discarded records of a bridge's queue stay readable. If they were hidden, the bridge would move past them,
     // and would not send them even after a rollback.
     const isReadable = stream.startsWith('bridge.');
     return {
-      ...withoutUndefined({ ageMs: limits['ageMs'], bytes: limits['bytes'], records: limits['events'] }),
+      ...withoutUndefined({
+        ageMs: earlierLimits['ageMs'],
+        bytes: earlierLimits['bytes'],
+        records: earlierLimits['events'],
+      }),
       isReadable,
       // Trimming deletes the records that all consumers have acknowledged. It may continue during the grace period if
       // the earlier limits would have deleted those records too, which `acknowledged: 0` indicates.
-      allowsTrim: isReadable || limits['acknowledged'] === 0,
+      allowsTrim: isReadable || earlierLimits['acknowledged'] === 0,
     };
   }
 }

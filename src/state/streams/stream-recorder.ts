@@ -73,7 +73,7 @@ export class StreamRecorder {
    * Decides whether to try the encoder for small values. Each recorder has its own, so that a stream of large values
    * does not slow the others.
    */
-  readonly #smallGate = new FastPathGate(largeInRowMax);
+  readonly #smallValueGate = new FastPathGate(largeInRowMax);
   /** The reusable metadata (head) for events without headers. */
   #plainHead: RecordHead | undefined;
   #isStopped = false;
@@ -96,14 +96,16 @@ export class StreamRecorder {
     this.#parts = parts;
     const { name, definition, log } = leader;
     const partition = partitionOf(definition);
-    const sink: FeedSink = {
+    const feedCallbacks: FeedSink = {
       record: (event, timing) => {
-        const isOwn = partition === undefined || findTopicPartition(event.topic, partition) === partition.index;
-        return isOwn ? this.#record(event, timing) : undefined;
+        const isForThisPartition =
+          partition === undefined || findTopicPartition(event.topic, partition) === partition.index;
+        return isForThisPartition ? this.#record(event, timing) : undefined;
       },
       miss: (sinceMs) => this.#noteLoss(sinceMs),
     };
-    this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, partition?.group ?? name, topics, sink);
+    this.feed =
+      early?.attach(feedCallbacks) ?? new RecorderFeed(parts.bus, partition?.group ?? name, topics, feedCallbacks);
     this.#sinkRegistration = parts.sinks?.claim({
       kind: 'stream',
       name,
@@ -125,7 +127,7 @@ export class StreamRecorder {
   }
 
   /** Records that events since `sinceMs` may be missing, for example because this node was down. */
-  missedSince(sinceMs: number): void {
+  recordGapSince(sinceMs: number): void {
     this.#missedSinceMs = sinceMs;
     this.#tryWriteGap();
   }
@@ -162,8 +164,8 @@ export class StreamRecorder {
       const bytes = SharedEvent.findPacked(event) ?? this.#encode(value);
       this.#leader.write({ topic, head: this.#headOf(source, headers), value: bytes }, timing);
     } catch (error) {
-      if (isInvalidEventError(error)) this.#reportSkipped(topic, error);
-      else this.#reportStop(error);
+      if (isInvalidEventError(error)) this.#warnEventSkipped(topic, error);
+      else this.#warnRecordingStopped(error);
       this.#handleWriteFailure(this.#parts.clock.wallMs(), error);
       throw error;
     }
@@ -180,7 +182,7 @@ export class StreamRecorder {
     return stored;
   }
 
-  #reportStop(error: unknown): void {
+  #warnRecordingStopped(error: unknown): void {
     this.#clearWarning ??= this.#parts.concerns.raise({
       kind: 'stopped',
       subject: `the recording of stream ${this.#leader.name}`,
@@ -191,10 +193,10 @@ export class StreamRecorder {
   }
 
   /**
-   * Warns about an event that can never be stored. Unlike the warning of `#reportStop`, this one is not cleared by the
+   * Warns about an event that can never be stored. Unlike the warning of `#warnRecordingStopped`, this one is not cleared by the
    * next stored event. Consumers skip a gap silently, so the warning may be the only sign of the loss.
    */
-  #reportSkipped(topic: string, error: ClusterError): void {
+  #warnEventSkipped(topic: string, error: ClusterError): void {
     const { clock, logger, concerns } = this.#parts;
     const stream = this.#leader.name;
     const remedy = 'Publish smaller values that are data, or take the topic out of the stream.';
@@ -207,9 +209,9 @@ export class StreamRecorder {
   }
 
   #encode(value: unknown): Uint8Array {
-    const bytes = this.#smallGate.isWorthTrying() ? smallValues.write(value) : undefined;
+    const bytes = this.#smallValueGate.isWorthTrying() ? smallValues.write(value) : undefined;
     if (bytes === undefined) return this.#parts.codec.encode(value);
-    this.#smallGate.succeed();
+    this.#smallValueGate.succeed();
     return bytes;
   }
 

@@ -4,10 +4,10 @@ import type { TenantPart } from '../../host/tenant-part.js';
 import { searchStreams } from './api/search-streams.js';
 
 /**
- * Extends the tenants feature, which loads this module on demand and calls the export `extend`. When a node searches
+ * Extends the tenants feature, which loads this module on demand. When a node searches
  * for the data that tenants have stored, the returned function adds their streams. That includes streams that have
  * outlived the resource document which declared them.
  */
-export function extend(host: FeatureHost): TenantPart {
+export function createExtension(host: FeatureHost): TenantPart {
   return (search) => searchStreams(host, search, 'streams', findTenant);
 }

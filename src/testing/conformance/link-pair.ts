@@ -66,7 +66,7 @@ export class LinkPair {
     fields: Partial<StreamRequest> & { readonly interaction: Interaction },
     sink: RecordingSink,
   ): Stream {
-    const stream = link.open(request(fields), sink);
+    const stream = link.open(createRequest(fields), sink);
     assert.ok(typeof stream !== 'string', 'a stream');
     return stream;
   }
@@ -94,11 +94,11 @@ export class LinkPair {
    * latest stream.
    */
   acceptStreams(kind: StreamRequest['kind'], sink: RecordingSink): OpenedStream {
-    const opened: OpenedStream = { stream: undefined, first: '' };
+    const opened: OpenedStream = { stream: undefined, requestPayload: '' };
     this.serve(kind, (incoming) => {
       this.acceptedCount += 1;
       opened.stream = incoming.stream;
-      opened.first = formatPayload(incoming.payload);
+      opened.requestPayload = formatPayload(incoming.payload);
       return sink;
     });
     return opened;
@@ -132,7 +132,7 @@ export class LinkPair {
 /** An incoming stream, and the payload of its request as formatted by `formatPayload`. */
 export interface OpenedStream {
   stream: Stream | undefined;
-  first: string;
+  requestPayload: string;
 }
 
 /** A sink, which is the set of callbacks that receives one side of a stream. This one records every callback. */
@@ -192,7 +192,7 @@ export class RecordingSink implements StreamSink {
 }
 
 /** Creates a request with defaults. */
-export function request(fields: Partial<StreamRequest> & { readonly interaction: Interaction }): StreamRequest {
+export function createRequest(fields: Partial<StreamRequest> & { readonly interaction: Interaction }): StreamRequest {
   return { kind: 'rpc', metadata: emptyBytes, data: emptyBytes, credit: 1, ...fields };
 }
 
@@ -203,7 +203,7 @@ export function formatPayload(payload: PayloadView): string {
 }
 
 /** Returns bytes that depend on their position, so that shifted or missing data is detected. */
-export function pattern(length: number): Uint8Array {
+export function patternedBytes(length: number): Uint8Array {
   const bytes = new Uint8Array(length);
   for (let index = 0; index < length; index += 1) bytes[index] = (index * 31 + (index >>> 8)) & 0xff;
   return bytes;

@@ -2,7 +2,14 @@ import assert from 'node:assert/strict';
 import { emptyBytes, sameBytes } from '../../base/bytes.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import { streamErrorCodes } from '../../cluster/link/api.js';
-import { type LinksFixture, LinkPair, pattern, RecordingSink, request, formatPayload } from './link-pair.js';
+import {
+  type LinksFixture,
+  LinkPair,
+  patternedBytes,
+  RecordingSink,
+  createRequest,
+  formatPayload,
+} from './link-pair.js';
 import { describeCases, type TestRunner, useFixture } from './suite.js';
 
 /**
@@ -124,7 +131,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.equal(stream.credit, 0);
     await pair.until(() => opened.stream !== undefined);
     const other = opened.stream ?? stream;
-    assert.equal(opened.first, '|first');
+    assert.equal(opened.requestPayload, '|first');
     other.request(2);
     await pair.until(() => requester.events.includes('credit'));
     assert.equal(stream.credit, 2);
@@ -193,7 +200,7 @@ const cases: Readonly<Record<string, Case>> = {
   'carries 15 MiB both ways': async (pair) => {
     const { left } = await pair.links();
     pair.echo('rpc');
-    const long = pattern(15 * 1024 * 1024);
+    const long = patternedBytes(15 * 1024 * 1024);
     const recorder = pair.sendRequest(left, long);
     await pair.until(() => recorder.isOver);
     assert.equal(recorder.events.at(-1), 'complete');
@@ -203,7 +210,7 @@ const cases: Readonly<Record<string, Case>> = {
   'carries more than a frame can hold': async (pair) => {
     const { left } = await pair.links();
     pair.serve('rpc', (incoming) => {
-      incoming.stream.nextAndComplete(emptyBytes, pattern(17 * 1024 * 1024));
+      incoming.stream.nextAndComplete(emptyBytes, patternedBytes(17 * 1024 * 1024));
       return new RecordingSink();
     });
     const recorder = pair.sendRequest(left, textToBytes('more than 16 MiB, please'));
@@ -219,8 +226,8 @@ const cases: Readonly<Record<string, Case>> = {
       incoming.stream.nextAndComplete(emptyBytes, emptyBytes);
       return new RecordingSink();
     });
-    const long = pair.sendRequest(left, pattern(15 * 1024 * 1024));
-    const short = pair.sendRequest(left, pattern(100));
+    const long = pair.sendRequest(left, patternedBytes(15 * 1024 * 1024));
+    const short = pair.sendRequest(left, patternedBytes(100));
     await pair.until(() => short.isOver && long.isOver);
     assert.deepEqual(order, [100, 15 * 1024 * 1024]);
   },
@@ -230,7 +237,7 @@ const cases: Readonly<Record<string, Case>> = {
     const lengths = [10, 100_000, 5, 300_000, 0, 20_000];
     let next = 0;
     pair.serve('rpc', (incoming) =>
-      pair.produce(incoming, () => (next < lengths.length ? pattern(lengths[next++] ?? 0) : undefined)),
+      pair.produce(incoming, () => (next < lengths.length ? patternedBytes(lengths[next++] ?? 0) : undefined)),
     );
     const recorder = new RecordingSink();
     pair.open(left, { interaction: 'stream', credit: 1000 }, recorder);
@@ -241,7 +248,7 @@ const cases: Readonly<Record<string, Case>> = {
   'shows credit 0 to a producer that is faster than the link, and tells when there is more': async (pair) => {
     const { left } = await pair.links();
     const offered = 64 * 1024 * 1024;
-    const block = pattern(8192);
+    const block = patternedBytes(8192);
     let sent = 0;
     let sentSynchronously = 0;
     pair.serve('rpc', (incoming) => {
@@ -276,13 +283,13 @@ const cases: Readonly<Record<string, Case>> = {
     assert.deepEqual(events.slice(0, 2), ['stream', 'down']);
     assert.equal(requester.events.length, 1);
     assert.ok(requester.fault?.kind === 'link' && requester.fault.written);
-    assert.equal(left.open(request({ interaction: 'response' }), new RecordingSink()), 'down');
+    assert.equal(left.open(createRequest({ interaction: 'response' }), new RecordingSink()), 'down');
   },
 
   'proves that a request was never written': async (pair) => {
     const { left } = await pair.links();
     const recorder = pair.sendRequest(left, textToBytes('not yet flushed'));
-    const long = pair.sendRequest(left, pattern(1_000_000));
+    const long = pair.sendRequest(left, patternedBytes(1_000_000));
     left.close('reset');
     assert.deepEqual(recorder.events, [], 'nothing is told inside close');
     await pair.until(() => recorder.isOver && long.isOver);
@@ -296,9 +303,9 @@ const cases: Readonly<Record<string, Case>> = {
     pair.acceptStreams('rpc', new RecordingSink());
     const first = pair.open(left, { interaction: 'stream' }, new RecordingSink());
     for (let count = 1; count < streamsMax; count += 1) pair.open(left, { interaction: 'stream' }, new RecordingSink());
-    assert.equal(left.open(request({ interaction: 'stream' }), new RecordingSink()), 'full');
+    assert.equal(left.open(createRequest({ interaction: 'stream' }), new RecordingSink()), 'full');
     first.cancel();
-    assert.equal(typeof left.open(request({ interaction: 'stream' }), new RecordingSink()), 'object');
+    assert.equal(typeof left.open(createRequest({ interaction: 'stream' }), new RecordingSink()), 'object');
   },
 
   'ends one stream alone when a callback throws': async (pair) => {

@@ -186,8 +186,8 @@ const cases: Readonly<Record<string, Case>> = {
       if (index % 10 === 0) await log.stored();
     }
     const before = log.bytes;
-    const [early, late] = [log.read(1), log.read(1)];
-    await early.next(2000);
+    const [startedReader, unstartedReader] = [log.read(1), log.read(1)];
+    await startedReader.next(2000);
     const hold = log.hold(150);
     // Clean twice: first while the hold protects the records from 150 on, and then without it. The expected numbers of
     // remaining records are ranges, because only whole files are cleaned, and the last file is still being written.
@@ -203,7 +203,7 @@ const cases: Readonly<Record<string, Case>> = {
       hold.release();
     }
     assert.ok(log.bytes < before / 8, `${log.bytes} of ${before} bytes`);
-    for (const reader of [early, late]) {
+    for (const reader of [startedReader, unstartedReader]) {
       let records = 0;
       while (reader.position < log.end) {
         const batches = await reader.next(10_000);

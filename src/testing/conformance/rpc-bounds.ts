@@ -43,24 +43,24 @@ const bufferReuse = defineService('conformance.lending', {
 
 const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = {
   'refuses what no link carries where it is, before any of it is sent': async (fixture) => {
-    const { client, runs } = await serve(fixture);
+    const { client, calledHandlers: runs } = await serve(fixture);
     // The second argument says whether the error must admit that the handler may have run. It is false for an oversized
     // request, which is never sent, and true for an oversized response or a later item of a channel.
-    const expectTooLarge = async (calling: Promise<unknown>, ran: boolean): Promise<void> => {
+    const expectTooLargeError = async (calling: Promise<unknown>, handlerMayHaveRun: boolean): Promise<void> => {
       const error = await fixture.settle(rejected(calling));
-      assert.deepEqual([error.code, mayHaveRun(error)], ['too-large', ran], error.message);
+      assert.deepEqual([error.code, mayHaveRun(error)], ['too-large', handlerMayHaveRun], error.message);
       assert.match(error.message, /\d+ bytes/);
     };
     const [nothing, oversized] = [new Uint8Array(0), new Uint8Array(payloadBytesMax + 1)];
-    await expectTooLarge(client.size(oversized), false);
-    await expectTooLarge(client.post(oversized), false);
-    await expectTooLarge(collect(client.many(oversized)), false);
+    await expectTooLargeError(client.size(oversized), false);
+    await expectTooLargeError(client.post(oversized), false);
+    await expectTooLargeError(collect(client.many(oversized)), false);
     assert.deepEqual(runs, []);
-    await expectTooLarge(client.large(nothing), true);
+    await expectTooLargeError(client.large(nothing), true);
     const items = client.many(nothing)[Symbol.asyncIterator]();
     assert.deepEqual((await fixture.settle(items.next())).value, Uint8Array.of(1));
-    await expectTooLarge(items.next(), true);
-    await expectTooLarge(collect(client.mirror([nothing, oversized])), true);
+    await expectTooLargeError(items.next(), true);
+    await expectTooLargeError(collect(client.mirror([nothing, oversized])), true);
     assert.equal((await fixture.settle(client.size(Uint8Array.of(7)))).length, 1, 'the link goes on');
   },
 
@@ -70,17 +70,17 @@ const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = 
     two.register(bufferReuse, { echo: (bytes) => response.fill(bytes.at(-1) ?? 0).subarray(0, bytes.length) });
     await fixture.settle(one.whenAvailable(bufferReuse));
     const client = one.client(bufferReuse);
-    let fill = 0;
+    let fillByte = 0;
     const check = async (length: number): Promise<void> => {
-      const expected = new Uint8Array(length).fill((fill += 1));
-      assert.ok(sameBytes(await client.echo(input.fill(fill).subarray(0, length)), expected), `${length} bytes`);
+      const expected = new Uint8Array(length).fill((fillByte += 1));
+      assert.ok(sameBytes(await client.echo(input.fill(fillByte).subarray(0, length)), expected), `${length} bytes`);
     };
     const lengths = [0, 100, 100, 2000, 2001, 16_384, 20_000, 20_000];
     for (let round = 0; round < 2; round += 1) await fixture.settle(Promise.all(lengths.map(check)));
   },
 
   'takes as many bytes of headers as it says, and no more': async (fixture) => {
-    const { client, runs } = await serve(fixture);
+    const { client, calledHandlers: runs } = await serve(fixture);
     // Names and values may have 8192 bytes of UTF-8 together, and `é` takes two.
     const largest = { a: 'é'.repeat(4095), b: '' };
     assert.deepEqual(await fixture.settle(client.headers(undefined, { headers: largest })), largest);
@@ -95,7 +95,7 @@ const cases: Readonly<Record<string, (fixture: RpcFixture) => Promise<void>>> = 
 interface ServedBounds {
   readonly client: ServiceClient<typeof bounds.methods>;
   /** Names of the handlers that were called, in order. */
-  readonly runs: string[];
+  readonly calledHandlers: string[];
 }
 
 async function serve(fixture: RpcFixture): Promise<ServedBounds> {
@@ -115,5 +115,5 @@ async function serve(fixture: RpcFixture): Promise<ServedBounds> {
     headers: (_input, { headers }) => recordRun('headers', headers),
   });
   await fixture.settle(one.whenAvailable(bounds));
-  return { client: one.client(bounds), runs };
+  return { client: one.client(bounds), calledHandlers: runs };
 }

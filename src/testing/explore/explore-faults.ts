@@ -89,7 +89,7 @@ export async function exploreFaults(
   const run = async (plan: Plan, faultKindsToDraw: readonly FaultKind[]): Promise<RunResult> => {
     const result = await new ProgramRun(plan, {
       ...settings,
-      drawn: faultKindsToDraw,
+      faultKindsToDraw: faultKindsToDraw,
       recordsStory: replay !== undefined,
     }).run();
     if (result.failure !== undefined) throw await explain(result, result.failure, settings, replay !== undefined);
@@ -142,7 +142,7 @@ async function explain(
   isReplay: boolean,
 ): Promise<unknown> {
   // A final failure does not depend on the plan, so there is nothing to shrink.
-  if (failure.isFinal === true) return failure.error;
+  if (failure.isIndependentOfPlan === true) return failure.error;
   const runAgain = (plan: Plan, recordsStory = false): Promise<RunResult> =>
     new ProgramRun(plan, { ...settings, recordsStory }).run();
   const stillFails = async (plan: Plan): Promise<boolean> => (await runAgain(plan)).failure?.what === failure.what;

@@ -7,7 +7,7 @@ import { errorToLine, type StoryLine, formatValue } from './story.js';
 
 type Callback = (...args: unknown[]) => unknown;
 /** The simulated process that makes a call, and the source location (`place`) of that call in the program. */
-type Caller = Pick<ProgramTimer, 'owner' | 'place'>;
+type Caller = Pick<ProgramTimer, 'owner' | 'sourceLine'>;
 
 /** Callbacks from the external systems to `ProgramRun`, which executes one run of the test. */
 export interface ExternalsHooks {
@@ -17,7 +17,7 @@ export interface ExternalsHooks {
    * Consumes a fault of this kind that is armed for the node's next call. Returns false if there is none. `refuse`
    * fails the call without an effect, and `lose` drops the response after the work is done.
    */
-  takesFault(node: string, kind: 'lose' | 'refuse'): boolean;
+  consumeArmedFault(node: string, kind: 'lose' | 'refuse'): boolean;
   /** Adds a line to the story, which is the timeline that is printed for a failed run. */
   record(describe: () => Omit<StoryLine, 'atMs'>): void;
   /** Reports that a process of the program is doing something, which may trigger a check or a fault. */
@@ -61,7 +61,9 @@ export class ExternalSystems {
         const caller = this.#hooks.findCaller();
         const args = originalArgs.map(copyIfData);
         let isCallPending = true;
-        const sent = args.map((arg) => (isCallback(arg) ? this.#bind(arg, caller.owner, () => isCallPending) : arg));
+        const sent = args.map((arg) =>
+          isCallback(arg) ? this.#bindCallback(arg, caller.owner, () => isCallPending) : arg,
+        );
         const run = async (): Promise<unknown> => {
           try {
             return copyIfData(await Reflect.apply(value, fake, sent));
@@ -100,14 +102,14 @@ export class ExternalSystems {
    * Binds a callback to the process that passed it. If that process dies during the call, the system gets a connection
    * error. A callback that outlives its call is a listener, and is silently skipped instead.
    */
-  #bind(callback: Callback, owner: SimProcess, isCallOpen: () => boolean): Callback {
+  #bindCallback(callback: Callback, owner: SimProcess, isCallPending: () => boolean): Callback {
     const createError = (): Error => createSocketError(`the connection of ${owner.name} was reset`, 'ECONNRESET');
     return (...args) => {
-      if (!owner.isAlive && isCallOpen()) throw createError();
+      if (!owner.isAlive && isCallPending()) throw createError();
       const result = owner.isAlive ? this.#hooks.runAs(owner, () => callback(...args)) : undefined;
-      if (!types.isPromise(result) || !isCallOpen()) return result;
+      if (!types.isPromise(result) || !isCallPending()) return result;
       return new Promise((resolve, reject) => {
-        const awaited = { owner, abort: () => (isCallOpen() ? reject(createError()) : undefined) };
+        const awaited = { owner, abort: () => (isCallPending() ? reject(createError()) : undefined) };
         this.#pendingCallbacks.add(awaited);
         result.finally(() => this.#pendingCallbacks.delete(awaited)).then(resolve, reject);
       });
@@ -119,26 +121,26 @@ export class ExternalSystems {
    * response needs a live process.
    */
   #send(call: ExternalCall): Promise<unknown> {
-    const { owner, place, system } = call;
-    // The request travels on the clock of the test itself (`world`), so that it arrives even if the calling node dies.
-    const { clock, random } = this.#time.world;
+    const { owner, sourceLine: place, system } = call;
+    // The request travels on the clock of the test itself (`testProcess`), so that it arrives even if the calling node dies.
+    const { clock, random } = this.#time.testProcess;
     // The delay is the same for all calls from this node to this system. A failing run is minimized by repeating it
     // with fewer steps. If each call drew its own delay, removing a step would shift the later calls, and the faults
     // would miss them.
     const delayMs = 1 + random.fork(`${owner.name} to ${system}`).below(10);
     const wait = (durationMs: number, fire: () => void): (() => void) =>
-      this.#time.setTimer({ owner, place, isPending: () => true, fire }, durationMs);
+      this.#time.setTimer({ owner, sourceLine: place, isPending: () => true, fire }, durationMs);
     return new Promise((resolve) => {
       if (!owner.isAlive) return;
       this.#hooks.onActivity(owner);
       // This timer does nothing when it fires. It marks the process as waiting at this source line, which the timeline
       // of a failed run prints if a fault hits the process meanwhile.
-      const endWait = wait(2 * delayMs, () => undefined);
+      const cancelMarkerTimer = wait(2 * delayMs, () => undefined);
       clock.setTimer(after(clock.now(), delayMs), () => {
         const outcome = this.#perform(call);
         const respond = (): void => {
           this.#hooks.onActivity(owner);
-          endWait();
+          cancelMarkerTimer();
           wait(delayMs, () => resolve(outcome));
         };
         outcome.then(respond, (error: unknown) => {
@@ -149,10 +151,10 @@ export class ExternalSystems {
     });
   }
 
-  async #perform({ owner: { name: node }, place, system, describe, run }: ExternalCall): Promise<unknown> {
+  async #perform({ owner: { name: node }, sourceLine: place, system, describe, run }: ExternalCall): Promise<unknown> {
     const record = (text: () => string, isFault = false): void =>
       this.#hooks.record(() => ({ node, text: `${describe()} ${text()}`, place, isFault }));
-    if (this.#hooks.takesFault(node, 'refuse')) {
+    if (this.#hooks.consumeArmedFault(node, 'refuse')) {
       record(() => 'fails without an effect', true);
       throw createSocketError(`${system} refuses the connection`, 'ECONNREFUSED');
     }
@@ -164,7 +166,7 @@ export class ExternalSystems {
       this.#hooks.onThrown(system, error);
       throw error;
     }
-    if (this.#hooks.takesFault(node, 'lose')) {
+    if (this.#hooks.consumeArmedFault(node, 'lose')) {
       record(() => 'is done, but its answer is lost', true);
       throw createSocketError(`the connection to ${system} was reset`, 'ECONNRESET');
     }

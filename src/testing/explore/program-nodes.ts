@@ -153,7 +153,7 @@ export class ProgramNodes {
    * one.
    */
   endAll(): void {
-    for (const process of [this.#time.world, ...this.#processes.values()]) process.isAlive = false;
+    for (const process of [this.#time.testProcess, ...this.#processes.values()]) process.isAlive = false;
   }
 
   async #stop(process: SimProcess, forMs: number): Promise<void> {

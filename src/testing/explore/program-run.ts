@@ -23,7 +23,7 @@ export interface RunSettings {
   readonly settleMs: number;
   readonly signal: AbortSignal | undefined;
   /** The kinds of faults that the run draws at random and adds to its plan. */
-  readonly drawn?: readonly FaultKind[];
+  readonly faultKindsToDraw?: readonly FaultKind[];
   /**
    * Records the story, which is the timeline that a failure prints. This is costly, because it takes a stack trace for
    * each timer and call.
@@ -37,7 +37,7 @@ export interface Failure {
   readonly what: string;
   readonly error: unknown;
   /** True if the failure does not depend on the plan, so that shrinking is skipped. */
-  readonly isFinal?: boolean;
+  readonly isIndependentOfPlan?: boolean;
 }
 
 /** The result of a run. Its plan includes the faults that were drawn during the run. */
@@ -52,7 +52,7 @@ export interface RunResult {
   readonly fingerprint: number;
 }
 
-const checkMs = 100;
+const invariantCheckMs = 100;
 /** The final check `atEnd` may take `settleMs`, but no longer than this. */
 const checkEndMsMax = 600_000;
 /** How long the run waits for each setup. A setup may never end, for example if it waits to become the leader. */
@@ -79,7 +79,7 @@ const faultOffsetMs = 0.437;
  *
  * A run starts the nodes and their setups, executes the steps and faults of the plan, waits `settleMs` after the last
  * of them, and then checks `atEnd`. After the setups, `always` is checked on each activity of the program and every
- * `checkMs`. The first failure ends the run.
+ * `invariantCheckMs`. The first failure ends the run.
  *
  * A run can also draw faults at random, some in advance and some just after the program has done something (aimed
  * faults). All faults are collected in `#faults`, so that the resulting plan reproduces the run without drawing.
@@ -109,7 +109,7 @@ export class ProgramRun implements Sandboxed {
    * Controls the aimed faults: each activity until `untilMs` triggers one with a chance of 1 in `oneIn`, while any are
    * `left`.
    */
-  #aim = { left: 0, oneIn: 1, untilMs: 0 };
+  #aimedFaults = { left: 0, oneIn: 1, untilMs: 0 };
   /** True while a check of `always` is scheduled for the end of the turn. */
   #isCheckScheduled = false;
   #isEnded = false;
@@ -122,9 +122,9 @@ export class ProgramRun implements Sandboxed {
     this.#random = this.#cluster.simulator.random.fork('faults');
     this.time = new ProgramTime(this.#cluster.simulator, (owner) => this.#onActivity(owner));
     this.#externals = new ExternalSystems(this.time, {
-      findCaller: () => ({ owner: this.#sandbox.owner, place: this.findSourceLine() }),
+      findCaller: () => ({ owner: this.#sandbox.owner, sourceLine: this.findSourceLine() }),
       runAs: (owner, work) => this.#sandbox.runAs(owner, work),
-      takesFault: (name, kind) => this.#nodes?.takeArmed(name, kind) !== undefined,
+      consumeArmedFault: (name, kind) => this.#nodes?.takeArmed(name, kind) !== undefined,
       record: (describe) => this.#record(describe),
       onActivity: (owner) => this.#onActivity(owner),
       onThrown: (system, error) => void this.#failsIfAssertion(system, error),
@@ -137,9 +137,9 @@ export class ProgramRun implements Sandboxed {
 
   async run(): Promise<RunResult> {
     const { simulator } = this.#cluster;
-    every(simulator, checkMs, () => {
+    every(simulator, invariantCheckMs, () => {
       this.#checkAlways();
-      this.time.skip();
+      this.time.skipIdleTime();
     });
     simulator.afterTurn(() => {
       this.#execute().then(
@@ -165,8 +165,8 @@ export class ProgramRun implements Sandboxed {
   }
 
   /** Runs the next event of the simulator, for the sandbox. This is not a step of the workload. */
-  step(): void {
-    this.time.running = this.time.world;
+  runNextEvent(): void {
+    this.time.running = this.time.testProcess;
     this.#cluster.simulator.step();
   }
 
@@ -204,18 +204,18 @@ export class ProgramRun implements Sandboxed {
     const startMs = time.nowMs;
     this.#startMs = startMs;
     const steps = test.step === undefined ? [] : this.#plan.steps;
-    const lastMs = steps.reduce((max, { atMs }) => Math.max(max, atMs), 0);
+    const lastStepMs = steps.reduce((max, { atMs }) => Math.max(max, atMs), 0);
     for (const step of steps) time.at(startMs + step.atMs, () => void this.#runStep(nodes, step));
     for (const fault of this.#plan.faults) this.#planFault(fault);
-    this.#drawFaults(names, steps, lastMs);
+    this.#drawFaults(names, steps, lastStepMs);
     const leftMs = (): number =>
-      Math.max(startMs + lastMs, nodes.busyUntilMs, ...this.#faults.map(({ atMs }) => startMs + atMs)) +
+      Math.max(startMs + lastStepMs, nodes.busyUntilMs, ...this.#faults.map(({ atMs }) => startMs + atMs)) +
       this.#settings.settleMs -
       time.nowMs;
     // `ProgramTime` skips idle time. The last `idleDelayMs` are a separate sleep that is never skipped, so that work
     // that became due during a skip can run before the final check.
     while (leftMs() >= 1) await time.sleep(leftMs() >= idleDelayMs + 1 ? leftMs() - idleDelayMs : leftMs());
-    this.#aim.left = 0;
+    this.#aimedFaults.left = 0;
     nodes.disarm();
     await this.#checkEnd(nodes);
   }
@@ -233,7 +233,7 @@ export class ProgramRun implements Sandboxed {
     this.#nodes = nodes;
     await Promise.all([clientName, ...names].map((name) => nodes.start(name)));
     await time.sleep(1000);
-    for (const name of names) await endsInTime(time.world.clock, setupMsMax, nodes.setUp(name));
+    for (const name of names) await endsInTime(time.testProcess.clock, setupMsMax, nodes.setUp(name));
     // Let the other nodes learn of services and subscriptions. Ending on a whole second keeps the times of a replay
     // valid if a code change shifts the end of a setup.
     await time.sleep(2000 - (time.nowMs % 1000));
@@ -246,22 +246,23 @@ export class ProgramRun implements Sandboxed {
     const userOptions = userOptionsOf(name);
     // Unless the test configures a registry, the client hosts it, because no fault hits the client. The client needs a
     // data directory only if it takes part in replication (`copies`).
-    const isVoter = name === clientName && Object.keys(nodes).every((one) => userOptionsOf(one).registry === undefined);
+    const hostsRegistry =
+      name === clientName && Object.keys(nodes).every((one) => userOptionsOf(one).registry === undefined);
     return {
       ...((name !== clientName || userOptions.copies !== undefined) && { data: '/data' }),
-      ...(isVoter && { registry: true }),
+      ...(hostsRegistry && { registry: true }),
       ...userOptions,
-      logger: this.#watchLog(name, userOptions.logger),
+      logger: this.#createWatchingLogger(name, userOptions.logger),
       rpc: {
         ...userOptions.rpc,
-        serverInterceptors: [this.#watchCalls(name), ...(userOptions.rpc?.serverInterceptors ?? [])],
+        serverInterceptors: [this.#createCallInterceptor(name), ...(userOptions.rpc?.serverInterceptors ?? [])],
       },
     };
   }
 
   /** Plans up to two faults shortly after random steps, and enables the aimed faults. */
-  #drawFaults(names: readonly string[], steps: readonly Step[], lastMs: number): void {
-    const kinds = this.#settings.drawn ?? [];
+  #drawFaults(names: readonly string[], steps: readonly Step[], lastStepMs: number): void {
+    const kinds = this.#settings.faultKindsToDraw ?? [];
     if (kinds.length === 0) return;
     const random = this.#random;
     for (let left = random.below(3); left > 0; left -= 1) {
@@ -269,8 +270,8 @@ export class ProgramRun implements Sandboxed {
       const atMs = fromMs + random.below(pickRandom(random, [1, 10, 100, 1000, faultsAfterMs]));
       this.#planFault(drawFault(random, pickRandom(random, kinds), pickRandom(random, names), atMs));
     }
-    const untilMs = lastMs + Math.min(faultsAfterMs, this.#settings.settleMs / 2);
-    this.#aim = { left: aimedFaultsMax, oneIn: pickRandom(random, [5, 15, 50]), untilMs };
+    const untilMs = lastStepMs + Math.min(faultsAfterMs, this.#settings.settleMs / 2);
+    this.#aimedFaults = { left: aimedFaultsMax, oneIn: pickRandom(random, [5, 15, 50]), untilMs };
   }
 
   #planFault(fault: Fault): void {
@@ -284,21 +285,21 @@ export class ProgramRun implements Sandboxed {
    */
   #onActivity(owner: Pick<SimProcess, 'name'>): void {
     const { name } = owner;
-    this.time.stayAwake();
+    this.time.postponeSkip();
     if (!this.#isCheckScheduled && this.#test.always !== undefined) {
       this.#isCheckScheduled = true;
       this.#cluster.simulator.afterTurn(() => this.#checkAlways());
     }
-    const [aim, random] = [this.#aim, this.#random];
+    const [aim, random] = [this.#aimedFaults, this.#random];
     const nowMs = this.time.nowMs - (this.#startMs ?? 0);
-    // `world` is the pseudo-process of the test itself, whose activity triggers no fault.
-    const isOfTest = owner === this.time.world;
+    // `testProcess` is the pseudo-process of the test itself, whose activity triggers no fault.
+    const isOfTest = owner === this.time.testProcess;
     if (aim.left === 0 || nowMs > aim.untilMs || isOfTest || random.below(aim.oneIn) > 0) return;
     aim.left -= 1;
     const atMs = Math.ceil(nowMs) + random.below(pickRandom(random, [1, 20]));
     // The client is never faulted. The work of a step may go to any node, so pick one at random.
     const node = name === clientName ? pickRandom(random, Object.keys(this.#test.nodes)) : name;
-    this.#planFault(drawFault(random, pickRandom(random, this.#settings.drawn ?? []), node, atMs));
+    this.#planFault(drawFault(random, pickRandom(random, this.#settings.faultKindsToDraw ?? []), node, atMs));
   }
 
   async #runStep(nodes: ProgramNodes, { number }: Step): Promise<void> {
@@ -343,7 +344,12 @@ export class ProgramRun implements Sandboxed {
     }
     const check = nodes.runOn(clientName, () => this.#test.atEnd?.(this.#cluster.node(clientName)));
     const limitMs = Math.min(this.#settings.settleMs, checkEndMsMax);
-    await within(this.time.world.clock, limitMs, check, () => new Error(`it has not ended within ${limitMs / 1000} s`))
+    await within(
+      this.time.testProcess.clock,
+      limitMs,
+      check,
+      () => new Error(`it has not ended within ${limitMs / 1000} s`),
+    )
       .then(assertNotFalse)
       .catch((error: unknown) => this.#fail('test', 'the check "atEnd" fails', error));
   }
@@ -353,7 +359,7 @@ export class ProgramRun implements Sandboxed {
    * the response to a completed call does not reach the caller. A TCP connection cannot lose a single response, so the
    * node is partitioned just before it responds.
    */
-  #watchCalls(node: string): ServerInterceptor {
+  #createCallInterceptor(node: string): ServerInterceptor {
     return (input, { service, method, caller }, next) => {
       if (isSystemService(service)) return next(input);
       this.#record(() => ({ node, text: `handles ${service}.${method}(${formatValue(input)})` }));
@@ -390,13 +396,13 @@ export class ProgramRun implements Sandboxed {
    * Returns a logger that watches for handler errors. The log is the only place that the errors of all kinds of
    * handlers reach.
    */
-  #watchLog(node: string, userLogger: NodeOptions['logger']): Logger {
+  #createWatchingLogger(node: string, userLogger: NodeOptions['logger']): Logger {
     const logger = completeLogger(adaptLogger(userLogger || silentLogger), (error) =>
       this.#fail(node, 'the logger fails', error),
     );
     return createLogger((level, text, fields) => {
       logger[level](text, fields);
-      if (level === 'error' || level === 'warn') this.time.stayAwake();
+      if (level === 'error' || level === 'warn') this.time.postponeSkip();
       // Only the log entries about a failed handler have this field.
       if (fields['handlerStack'] === undefined) return;
       const isWrapped = readField(fields['error'], 'code') === 'handler-failed';
@@ -421,7 +427,7 @@ export class ProgramRun implements Sandboxed {
     if (this.#settings.recordsStory === true) {
       this.#story.push({ atMs: this.time.nowMs, node, text: what, place: findSourceLine(error) });
     }
-    this.#failure = { what, error, isFinal };
+    this.#failure = { what, error, isIndependentOfPlan: isFinal };
   }
 }
 

@@ -15,7 +15,7 @@ export interface SimProcess {
 export interface ProgramTimer {
   readonly owner: SimProcess;
   /** The source line of the program that set the timer, as `file:line`. */
-  readonly place?: string | undefined;
+  readonly sourceLine?: string | undefined;
   /** Returns false once the timer has been cleared. */
   readonly isPending: () => boolean;
   readonly fire: () => void;
@@ -41,7 +41,7 @@ export const idleDelayMs = periodMsMax + 1000;
  */
 export class ProgramTime {
   /** The pseudo-process of the test itself, which runs the checks and the external systems. */
-  readonly world: SimProcess;
+  readonly testProcess: SimProcess;
   /** The process whose event is running. */
   running: SimProcess;
   readonly #simulator: Simulator;
@@ -54,17 +54,17 @@ export class ProgramTime {
    * interval at which the node polls for that work. A skip must end that long before the due time, so that a poll finds
    * the work on time.
    */
-  readonly #expected = new Map<number, number>();
+  readonly #announcedWork = new Map<number, number>();
   #skippedMs = 0;
   /** No time is skipped before this time. */
-  #awakeUntilMs = idleDelayMs;
+  #noSkipUntilMs = idleDelayMs;
 
   /** `onTimer` is called before each timer of the program. */
   constructor(simulator: Simulator, onTimer: (owner: SimProcess) => void) {
     this.#simulator = simulator;
     this.#onTimer = onTimer;
-    this.world = { name: 'test', clock: simulator, random: simulator.random.fork('test'), isAlive: true };
-    this.running = this.world;
+    this.testProcess = { name: 'test', clock: simulator, random: simulator.random.fork('test'), isAlive: true };
+    this.running = this.testProcess;
   }
 
   get nowMs(): number {
@@ -79,30 +79,30 @@ export class ProgramTime {
    * Creates a process on the clock of a machine. The process's clock includes the skipped time, and tracks the timers
    * and announcements that a skip must respect.
    */
-  createProcess(name: string, machine: Clock): SimProcess {
-    const wallMs = (): WallMs => toWallMs(machine.wallMs() + this.#skippedMs);
+  createProcess(name: string, machineClock: Clock): SimProcess {
+    const wallMs = (): WallMs => toWallMs(machineClock.wallMs() + this.#skippedMs);
     // `background` is the process's clock with untracked timers: even a long one does not prevent a skip.
     const background: Clock = {
-      ...machine,
+      ...machineClock,
       wallMs,
       machineMs: wallMs,
       expect: (atMs, leadMs) => {
         // Round to whole seconds, so that repeated announcements of the same work share one entry.
         const dueMs = Math.floor((atMs - this.wallMs() + this.nowMs) / 1000) * 1000;
-        if (dueMs < Infinity) this.#expected.set(dueMs, Math.max(leadMs, this.#expected.get(dueMs) ?? 0));
+        if (dueMs < Infinity) this.#announcedWork.set(dueMs, Math.max(leadMs, this.#announcedWork.get(dueMs) ?? 0));
       },
     };
     const setTimer: Clock['setTimer'] = (at, fire) => {
-      if (at - machine.now() <= periodMsMax) return machine.setTimer(at, fire);
-      const long = { owner };
-      this.#longTimers.add(long);
-      const cancel = machine.setTimer(at, () => {
-        this.#longTimers.delete(long);
-        this.stayAwake();
+      if (at - machineClock.now() <= periodMsMax) return machineClock.setTimer(at, fire);
+      const longTimer = { owner };
+      this.#longTimers.add(longTimer);
+      const cancel = machineClock.setTimer(at, () => {
+        this.#longTimers.delete(longTimer);
+        this.postponeSkip();
         fire();
       });
       return () => {
-        this.#longTimers.delete(long);
+        this.#longTimers.delete(longTimer);
         cancel();
       };
     };
@@ -122,7 +122,7 @@ export class ProgramTime {
 
   /** Schedules work of the test itself. */
   at(atMs: number, fire: () => void): void {
-    this.#arm({ owner: this.world, isPending: () => true, fire }, atMs);
+    this.#arm({ owner: this.testProcess, isPending: () => true, fire }, atMs);
   }
 
   sleep(durationMs: number): Promise<void> {
@@ -132,21 +132,21 @@ export class ProgramTime {
   /** Returns the source lines of the program at which a process is waiting. */
   sourceLinesOf(owner: SimProcess): string[] {
     const waiting = [...this.#timers.keys()].filter((timer) => timer.owner === owner && timer.isPending());
-    return [...new Set(waiting.flatMap(({ place }) => place ?? []))];
+    return [...new Set(waiting.flatMap(({ sourceLine: place }) => place ?? []))];
   }
 
   /** Prevents skips for `idleDelayMs`, so that the effects of some activity can play out. */
-  stayAwake(): void {
-    this.#awakeUntilMs = this.nowMs + idleDelayMs;
+  postponeSkip(): void {
+    this.#noSkipUntilMs = this.nowMs + idleDelayMs;
   }
 
   /** Skips ahead to the next timer or announced work, if the cluster is idle. */
-  skip(): void {
+  skipIdleTime(): void {
     const { nowMs } = this;
-    if (nowMs < this.#awakeUntilMs || [...this.#longTimers].some(({ owner }) => owner.isAlive)) return;
+    if (nowMs < this.#noSkipUntilMs || [...this.#longTimers].some(({ owner }) => owner.isAlive)) return;
     let untilMs = Infinity;
-    for (const [dueMs, leadMs] of this.#expected) {
-      if (dueMs + idleDelayMs < nowMs) this.#expected.delete(dueMs);
+    for (const [dueMs, leadMs] of this.#announcedWork) {
+      if (dueMs + idleDelayMs < nowMs) this.#announcedWork.delete(dueMs);
       else untilMs = Math.min(untilMs, dueMs - leadMs);
     }
     for (const [timer, { dueMs }] of this.#timers) {
@@ -169,7 +169,7 @@ export class ProgramTime {
     const cancel = (clock.background ?? clock).setTimer(after(clock.now(), dueMs - this.nowMs), () => {
       this.#timers.delete(timer);
       if (!timer.isPending()) return;
-      this.stayAwake();
+      this.postponeSkip();
       this.#onTimer(timer.owner);
       timer.fire();
     });

@@ -24,7 +24,7 @@ class Machine {
   }
 
   get stampErrorMs(): number {
-    return this.check.stampMs(this.wallMs) - this.trueMs;
+    return this.check.toTimestampMs(this.wallMs) - this.trueMs;
   }
 
   /** Returns `aheadMs` afterwards. Other machines with these offsets vote each ten minutes. */
@@ -104,7 +104,7 @@ describe('the clock check', () => {
 
   it('never lets other machines increase the apparent age of data', () => {
     const machine = new Machine();
-    assert.deepEqual([machine.run(dayMs, 30 * dayMs, yearMs), machine.check.doubtMs(0)], [0, 0]);
+    assert.deepEqual([machine.run(dayMs, 30 * dayMs, yearMs), machine.check.ageUncertaintyMs(0)], [0, 0]);
   });
 
   it('is held back neither by one machine that is behind, nor by clocks that were never set', () => {
@@ -153,14 +153,17 @@ describe('the clock check', () => {
     const machine = new Machine();
     const before = machine.wallMs;
     machine.offsetMs = yearMs;
-    assert.deepEqual([machine.check.doubtMs(before), machine.check.doubtMs(machine.wallMs)], [yearMs, 0]);
+    assert.deepEqual(
+      [machine.check.ageUncertaintyMs(before), machine.check.ageUncertaintyMs(machine.wallMs)],
+      [yearMs, 0],
+    );
   });
 
   it('stamps with the previous time for an hour after a backward jump of over a day, even across a restart', () => {
     const [far, near] = [new Machine(), new Machine()];
     assert.deepEqual([far.stampErrorMs, near.stampErrorMs], [0, 0]);
     [far.offsetMs, near.offsetMs] = [-yearMs, -dayMs];
-    assert.deepEqual([far.stampErrorMs, far.check.doubtMs(0), near.stampErrorMs], [0, yearMs, -dayMs]);
+    assert.deepEqual([far.stampErrorMs, far.check.ageUncertaintyMs(0), near.stampErrorMs], [0, yearMs, -dayMs]);
     far.restart(0);
     assert.equal(far.stampErrorMs, 0);
     far.run(probationMs);
@@ -195,7 +198,10 @@ describe('the clock check', () => {
     machine.offsetMs = yearMs;
     assert.equal(machine.stampErrorMs, 0);
     machine.run(dayMs - 1, 0);
-    assert.deepEqual([machine.stampErrorMs, machine.check.doubtMs(0), machine.check.isFarAhead()], [0, 0, false]);
+    assert.deepEqual(
+      [machine.stampErrorMs, machine.check.ageUncertaintyMs(0), machine.check.isFarAhead()],
+      [0, 0, false],
+    );
     machine.run(1, 0);
     assert.equal(machine.stampErrorMs, yearMs);
   });
@@ -238,7 +244,7 @@ describe('the clock check', () => {
       const machine = new Machine();
       change(machine);
       assert.equal(machine.stampErrorMs, 0, name);
-      assert.ok(machine.check.doubtMs(0) >= 30 * dayMs, name);
+      assert.ok(machine.check.ageUncertaintyMs(0) >= 30 * dayMs, name);
     }
   });
 
@@ -255,7 +261,7 @@ describe('the clock check', () => {
     for (const [leadMs, ownMs, ...othersMs] of cases) {
       const machine = new Machine(ownMs);
       machine.run(minuteMs, ...othersMs);
-      assert.equal(machine.check.leadMs(machine.wallMs), leadMs, `${ownMs} beside ${othersMs.join()}`);
+      assert.equal(machine.check.aheadOfMajorityMs(machine.wallMs), leadMs, `${ownMs} beside ${othersMs.join()}`);
     }
   });
 
@@ -264,10 +270,10 @@ describe('the clock check', () => {
     machine.run(0, 0, 0);
     machine.offsetMs = dayMs;
     const leadsMs = [[], [0], [0, 0]].map(
-      (others) => (machine.run(0, ...others), machine.check.leadMs(machine.wallMs)),
+      (others) => (machine.run(0, ...others), machine.check.aheadOfMajorityMs(machine.wallMs)),
     );
     machine.offsetMs = 0;
-    assert.deepEqual([...leadsMs, machine.check.leadMs(machine.wallMs)], [0, 0, dayMs, 0]);
+    assert.deepEqual([...leadsMs, machine.check.aheadOfMajorityMs(machine.wallMs)], [0, 0, dayMs, 0]);
   });
 
   it('immediately stamps with a clock that was corrected backwards if another machine confirms it', () => {

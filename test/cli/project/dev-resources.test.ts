@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findProblems, mayBeOfProject } from '../../../src/cli/project/dev-resources.js';
+import { findProblems, mayComeFromProject } from '../../../src/cli/project/dev-resources.js';
 import type { NodeReport } from '../../../src/state/resources/api.js';
 import { Plant } from '../../state/resources/plant.js';
 
@@ -27,7 +27,7 @@ describe('the resources that dev expects in a file', () => {
     await plant.done(plant.resources.apply([{ file: 'f', text: '{ kind: product, name: own }', tenant: 'acme' }]));
     const all = await plant.settle(plant.resources.get());
     assert.deepEqual(
-      all.filter((one) => !mayBeOfProject(one)).map(({ id }) => id),
+      all.filter((one) => !mayComeFromProject(one)).map(({ id }) => id),
       ['product/tenant--acme.own'],
     );
   });

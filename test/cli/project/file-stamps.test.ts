@@ -2,17 +2,17 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { SavedParts } from '../../../src/cli/project/file-stamps.js';
+import { SaveDetector } from '../../../src/cli/project/file-stamps.js';
 
 describe('the file watcher of a project', () => {
   let folder: string;
-  let saved: SavedParts;
+  let saved: SaveDetector;
   const look = (times: number): boolean[] => Array.from({ length: times }, () => saved.consumeChange('part', [folder]));
 
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'scalebus-saved-'));
     writeFileSync(join(folder, 'rule.yaml'), 'old');
-    saved = new SavedParts();
+    saved = new SaveDetector();
     assert.deepEqual(look(2), [false, false]);
   });
   afterEach(() => rmSync(folder, { recursive: true }));

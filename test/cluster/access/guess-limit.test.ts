@@ -47,7 +47,7 @@ describe('the limit on failed logins', () => {
 
   it('withholds the results of concurrent guesses', async () => {
     const { limit } = create();
-    const verdicts = { isRight: (answer: string) => answer === 'in', held: () => 'held' };
+    const verdicts = { isSecretCorrect: (answer: string) => answer === 'in', held: () => 'held' };
     const login = { way: 'console', remote: '10.0.0.1', account: 'anna' } as const;
     const all = Array.from({ length: 30 }, (_, index) =>
       limit.guard(login, async () => (index === 29 ? 'in' : 'no'), verdicts),
@@ -107,7 +107,7 @@ describe('the limit on failed logins', () => {
     const anyUser = (index: number): Partial<LoginAttempt> => ({
       account: `id|${index}`,
       client: 'l1',
-      isClientName: true,
+      countsByClientId: true,
     });
 
     it('checks 20 guesses with any user names and spellings, and audits the wait once', () => {
@@ -156,7 +156,7 @@ describe('the limit on failed logins', () => {
     assert.deepEqual([guess(300, expired), logIn('right')], [20, 'in']);
     assert.deepEqual([...new Set(audit.map(({ result }) => result))], ['unauthorized']);
     const login = { way: 'mqtt', remote: '10.0.0.1:1', account: 'fleet', ...expired(300) } as const;
-    const verdicts = { isRight: () => true, held: (isExpired: boolean) => (isExpired ? 'expired' : 'held') };
+    const verdicts = { isSecretCorrect: () => true, held: (isExpired: boolean) => (isExpired ? 'expired' : 'held') };
     assert.equal(await limit.guard(login, () => 'in', verdicts), 'expired');
     assert.deepEqual([guess(300, tokens(clock.wallMs() + 1000)), logIn('right')], [20, 'held']);
   });

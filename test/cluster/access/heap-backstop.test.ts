@@ -119,7 +119,12 @@ describe('the backstop of the heap guard', () => {
     const node = new Node();
     const sessions = { of: () => [], find: () => undefined } as unknown as Sessions;
     const client = { close: (reason: string) => void node.closed.push(reason) } as unknown as DeviceClient;
-    new ClientCharges({ usage: node.usage, sessions, payerOf: payer, countsClients: true }).enter(client, 'p/d');
+    new ClientCharges({
+      usage: node.usage,
+      sessions,
+      payerOf: payer,
+      countsConnectionsAndMessages: true,
+    }).startCharging(client, 'p/d');
     assert.deepEqual(await node.collect(50, 91), { overloaded: 1 });
   });
 

@@ -12,7 +12,7 @@ describe('the held items of a stream', () => {
       };
       let left = fittingCount;
       const open = (bytes: number): (() => void) => (left > 0 ? keep(bytes) : assert.fail('no room'));
-      const held = new HeldItems({ bytesMax: 1e6, open, keep }, 'last');
+      const held = new HeldItems({ bytesMax: 1e6, charge: open, forceCharge: keep }, 'last');
       for (; left > 0; left -= 1) held.add('x'.repeat(10_000));
       assert.throws(() => held.add('x'.repeat(10_000)), /no room/);
       held.close();

@@ -205,7 +205,7 @@ describe('the load that a client of a tenant puts on the rules of another node',
     await start();
     const turns = tenantTurnsOf(hostOf(site.node).environment.clock);
     const out = watch('a', '/out');
-    turns.countRemote('acme', remoteDeliveriesMax);
+    turns.countUnacknowledged('acme', remoteDeliveriesMax);
     await site.read(user, 'tenants/quotas');
     assert.ok(turns.mustWait('acme'));
     await site.read(user, 'publish', { topic: '/mqtt/in', value: 'x' });

@@ -213,20 +213,20 @@ describe('the administrators of tenants', () => {
       clock: node.parts.clock,
       operations: (await loadOperations()).filter((entry) => entry.kind === 'operation'),
       audit: { record: () => undefined },
-      dropped: { add: () => undefined },
-      from: 'test',
-      holding: usageOf(node).open(caller.principal),
+      droppedCounter: { add: () => undefined },
+      clientAddress: 'test',
+      connectionUsage: usageOf(node).open(caller.principal),
       caller: () => caller,
       send: (message) => void sent.push(typeof message === 'string' ? message : JSON.stringify(message)),
       sendEvent: () => assert.fail('no event has two subscriptions'),
       sendLater: () => assert.fail('no event is long'),
       longValues: new LongValues(node.parts.clock),
-      streamItems: new TurnBudget(node.parts.clock, 65_536),
+      streamItemBudget: new TurnBudget(node.parts.clock, 65_536),
       isFull: () => false,
-      hasCapacity: () => true,
+      canQueueLongMessage: () => true,
     });
     const say = async (message: object): Promise<void> => {
-      session.take(finishNow(SocketFrame.read(JSON.stringify(message))));
+      session.handle(finishNow(SocketFrame.read(JSON.stringify(message))));
       await site.plant.pass(100);
     };
     return { session, say, sent };
@@ -377,7 +377,7 @@ describe('the administrators of tenants', () => {
       if (one.kind !== 'operation') continue;
       const name = one.http?.replace(/^\w+ \/api\//, '') ?? `${one.wire?.service.name.slice(9)}/${one.wire?.name}`;
       if (one.tenants !== undefined) open.push(name);
-      else assert.throws(() => one.admit({}, caller), /the login of a tenant cannot/, name);
+      else assert.throws(() => one.checkAccess({}, caller), /the login of a tenant cannot/, name);
     }
     assert.deepEqual(open.toSorted(), openOperations.trim().split(/\s+/).toSorted());
     assert.deepEqual(caller.areas('manage'), [

@@ -114,7 +114,7 @@ describe('the histories of tenants', () => {
     const readHeap = () => ({ liveBytes: 0, limitBytes: 256 * 2 ** 20 });
     const small: typeof host = Object.create(host, { environment: { value: { ...host.environment, readHeap } } });
     const definition = { ...must(findNodeDefinition(true), 'a history'), tenant: 'acme', owns: () => true };
-    assert.equal(toEmbeddedSettings(small, definition).sizes?.freshBytes, 4 * 2 ** 20);
+    assert.equal(toEmbeddedSettings(small, definition).sizes?.bufferBytes, 4 * 2 ** 20);
   });
 
   it('retain the streams of at most 20 deleted histories', async () => {

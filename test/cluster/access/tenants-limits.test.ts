@@ -367,7 +367,7 @@ describe('tenants in a cluster', () => {
     const { plant, node } = await TenantSite.start({}, ['b']);
     const isConcern = (): boolean =>
       healthOf(node)
-        .list()
+        .listRaisedWarnings()
         .some(({ subject }) => subject === 'tenants');
     // The service as earlier releases offer it: without tags.
     const older = plant.node('b').rpc.register({ ...resourceContract, methods: {} }, {}, { id: 'older' });

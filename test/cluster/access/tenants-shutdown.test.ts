@@ -28,7 +28,7 @@ describe('the QoS 0 messages of an overloaded tenant at a graceful shutdown', ()
     site.node.bus.subscribe('/$tenant/acme/mqtt/boiler/b1/report', ({ value }) => void raw.push(value));
     site.node.bus.subscribe('/$tenant/acme/mqtt/will', ({ value }) => void wills.push(value));
     node.bus.subscribe(reports, () => {
-      const answer = tenantTurnsOf(clock).countRemote('acme', remoteDeliveriesMax);
+      const answer = tenantTurnsOf(clock).countUnacknowledged('acme', remoteDeliveriesMax);
       clock.setTimer(after(clock.now(), readingMs), answer);
     });
     const will = { topic: 'will', payload: Buffer.from('x') };

@@ -37,7 +37,7 @@ describe('the time slices of tenants', () => {
     for (const name of ['w1', 'w2', 'w3']) turns.run('acme', fill(name));
     for (const name of ['s1', 's2']) turns.wait('acme', fill(name));
     await clock.runAsync(100);
-    turns.countRemote('acme', remoteDeliveriesMax);
+    turns.countUnacknowledged('acme', remoteDeliveriesMax);
     turns.wait('acme', fill('s3'));
     for (const name of ['w4', 'w5']) turns.run('acme', fill(name));
     await clock.runAsync(100);
@@ -91,9 +91,9 @@ describe('the time slices of tenants', () => {
     const clock = new Simulator({ seed: 1 });
     const turns = new TenantTurns(clock);
     let hasPassed = false;
-    turns.countRemote('acme', remoteDeliveriesMax);
+    turns.countUnacknowledged('acme', remoteDeliveriesMax);
     turns.wait('acme', () => void (hasPassed = true));
-    clock.setTimer(after(clock.now(), 1000), () => void turns.countRemote('acme', remoteDeliveriesMax));
+    clock.setTimer(after(clock.now(), 1000), () => void turns.countUnacknowledged('acme', remoteDeliveriesMax));
     await clock.runAsync(900);
     assert.equal(hasPassed, false);
     await clock.runAsync(5000);

@@ -40,7 +40,7 @@ function createSide(world: LinkWorld, name: string, onHello: (incoming: Incoming
       onHello(incoming);
       return ignoringSink;
     },
-    onMoved: () => undefined,
+    onProgress: () => undefined,
     onTick: () => undefined,
     onEnded: () => undefined,
   });
@@ -62,7 +62,7 @@ async function withNode(options: GivenLinkOptions = {}) {
           onNext: (payload) => resolve(payload.data().slice()),
           onFail: (fault) => resolve(fault.kind === 'link' ? emptyBytes : fault.data.slice()),
         };
-        link.openEarly(
+        link.openHandshakeStream(
           helloByte,
           { kind: 'rpc', interaction: 'response', metadata: emptyBytes, data, credit: 1 },
           sink,
@@ -155,7 +155,7 @@ describe('a node that dials', () => {
     const own = createSide(world, 'b');
     const hello = { ...own.hello, epochs: { findLast: () => 0, learn: (epoch: number) => void learned.push(epoch) } };
     let outcome: DialOutcome | undefined;
-    const intent = { purpose: 'link', insists: false, wanted: 'a' } as const;
+    const intent = { purpose: 'link', insists: false, expectedName: 'a' } as const;
     new Dial({ ...own, hello }, intent, (done) => (outcome = done)).start(addressToText(address), 1000);
     await world.until(() => outcome !== undefined);
     const done = must(outcome, 'an outcome');

@@ -8,13 +8,13 @@ import { SeededRandom } from '../../../src/base/random.js';
 import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import type { Connection, Connections } from '../../../src/io/transport/connections.js';
-import { UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
+import { SendBufferLimit } from '../../../src/io/transport/unread-bytes.js';
 import type { Stream } from '../../../src/cluster/link/api.js';
 import { GuestLinks } from '../../../src/cluster/link/guest-links.js';
 import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.js';
 import { type GivenLinkOptions, resolveLinkOptions } from '../../../src/cluster/link/link-options.js';
 import { encodeSetup } from '../../../src/cluster/link/machine/setup.js';
-import { RecordingSink, request } from '../../../src/testing/conformance/link-pair.js';
+import { RecordingSink, createRequest } from '../../../src/testing/conformance/link-pair.js';
 import { memoryMember } from '../../../src/testing/memory-membership.js';
 import { SimNetwork } from '../../../src/testing/sim-network.js';
 import { Simulator } from '../../../src/testing/simulator.js';
@@ -44,7 +44,7 @@ describe('link manager', () => {
 
   it('closes no link between nodes to make space for clients', async () => {
     const world = new LinkWorld();
-    world.unread = new UnreadBytes(0);
+    world.unread = new SendBufferLimit(0);
     const nodes = [await world.add('a'), await world.add('b')];
     meet(nodes);
     await world.until(() => nodes.every((node) => node.links.links().length === 1));
@@ -54,7 +54,7 @@ describe('link manager', () => {
         return new RecordingSink();
       });
       const sink = new RecordingSink();
-      node.links.links()[0]?.open(request({ interaction: 'response' }), sink);
+      node.links.links()[0]?.open(createRequest({ interaction: 'response' }), sink);
       return sink;
     });
     await world.until(() => calls.every((sink) => sink.isOver));
@@ -86,7 +86,7 @@ describe('link manager', () => {
           return new RecordingSink();
         });
         const sink = new RecordingSink();
-        node.links.links()[0]?.open(request({ interaction: 'response' }), sink);
+        node.links.links()[0]?.open(createRequest({ interaction: 'response' }), sink);
         return sink;
       });
       assert.ok(await simulator.runUntil(() => calls.every((sink) => sink.isOver), 1000), `seed ${seed}`);
@@ -175,7 +175,7 @@ describe('link manager', () => {
     introduce(left, right);
     await world.until(() => left.events.length === 1);
     const lost = new RecordingSink();
-    left.links.findLink('b')?.open(request({ interaction: 'stream' }), lost);
+    left.links.findLink('b')?.open(createRequest({ interaction: 'stream' }), lost);
     const reborn = await world.add('b', {}, 2);
     reborn.membership.update('joined', memoryMember(left.links.self, left.links.self.address));
     await world.until(() => left.links.findLink('b')?.peer.epoch === 2);
@@ -216,11 +216,11 @@ describe('link manager', () => {
     });
     const link = must(left.links.findLink('b'), 'a link');
     const first = new RecordingSink();
-    link.open(request({ interaction: 'response' }), first);
+    link.open(createRequest({ interaction: 'response' }), first);
     await world.until(() => running.length === 1);
     const stopped = right.links.stop(5000);
     const second = new RecordingSink();
-    link.open(request({ interaction: 'response' }), second);
+    link.open(createRequest({ interaction: 'response' }), second);
     await world.until(() => second.isOver);
     assert.deepEqual(second.events, ['fail 0x202 this node is leaving']);
     assert.ok(!first.isOver);
@@ -241,7 +241,7 @@ describe('link manager', () => {
     await world.until(() => left.events.length === 1 && right.events.length === 1);
     right.links.serve('rpc', () => new RecordingSink());
     const sink = new RecordingSink();
-    left.links.findLink('b')?.open(request({ interaction: 'response' }), sink);
+    left.links.findLink('b')?.open(createRequest({ interaction: 'response' }), sink);
     await world.run(10);
     const start = world.simulator.now();
     await world.simulator.settle(right.links.stop(3000), 10_000);
@@ -560,7 +560,7 @@ describe('guests', () => {
     });
     const link = await world.simulator.settle(guest.dial('10.0.0.1:7000'), 5000);
     const sink = new RecordingSink();
-    link.open(request({ interaction: 'response', data: textToBytes('hi') }), sink);
+    link.open(createRequest({ interaction: 'response', data: textToBytes('hi') }), sink);
     await world.until(() => sink.isOver);
     assert.deepEqual(sink.events, ['next |hi', 'complete']);
     assert.deepEqual(node.events, ['up cli@1']);
@@ -653,7 +653,7 @@ describe('RSocket clients', () => {
 
   it('are closed by largest backlog first when their unread responses exceed the shared limit', async () => {
     const [names, length] = [['large', 'small'], 4_000_000];
-    const unread = new UnreadBytes(2.5 * length);
+    const unread = new SendBufferLimit(2.5 * length);
     const { world, node, dial } = await withRawClients({ authenticate: async () => names.shift() }, unread);
     node.links.serve('rpc', ({ stream }) => {
       stream.nextAndComplete(emptyBytes, new Uint8Array(length));
@@ -677,7 +677,7 @@ describe('RSocket clients', () => {
   });
 
   it('have their unread responses counted until the connection closes, even after they end the link', async () => {
-    const unread = new UnreadBytes(Infinity);
+    const unread = new SendBufferLimit(Infinity);
     const { world, node, dial } = await withRawClients({ authenticate: async () => 'reader' }, unread);
     node.links.serve('rpc', ({ stream }) => {
       stream.nextAndComplete(emptyBytes, new Uint8Array(4_000_000));
@@ -838,7 +838,7 @@ interface RawClient {
 /** One node, and a function that connects clients to it. */
 async function withRawClients(
   options: GivenLinkOptions = {},
-  unread = new UnreadBytes(Infinity),
+  unread = new SendBufferLimit(Infinity),
 ): Promise<{
   world: LinkWorld;
   node: LinkNode;

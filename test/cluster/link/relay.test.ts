@@ -5,7 +5,7 @@ import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.js
 import type { Link } from '../../../src/cluster/link/api.js';
 import { relayCapability } from '../../../src/cluster/link/relay.js';
 import { StreamConnection, windowItems } from '../../../src/cluster/link/stream-connection.js';
-import { pattern, RecordingSink, request } from '../../../src/testing/conformance/link-pair.js';
+import { patternedBytes, RecordingSink, createRequest } from '../../../src/testing/conformance/link-pair.js';
 import { introduce, type LinkNode, LinkWorld } from './link-world.js';
 
 const relaying = { capabilities: [relayCapability] };
@@ -26,7 +26,7 @@ async function startCut(old: readonly string[] = []) {
 
 function askToRelay(link: Link | undefined, name: string): RecordingSink {
   const sink = new RecordingSink();
-  must(link, 'a link').open(request({ kind: 'relay', interaction: 'channel', data: textToBytes(name) }), sink);
+  must(link, 'a link').open(createRequest({ kind: 'relay', interaction: 'channel', data: textToBytes(name) }), sink);
   return sink;
 }
 
@@ -37,13 +37,13 @@ function refusalOf({ fault }: RecordingSink): string | undefined {
 describe('a relay', () => {
   it('carries a payload that is larger than all its windows, also to a node of an earlier release', async () => {
     const { world, a, b, c } = await startCut(['b']);
-    const data = pattern(5_000_000);
+    const data = patternedBytes(5_000_000);
     b.links.serve('rpc', ({ stream, payload }) => {
       stream.nextAndComplete(new Uint8Array(0), payload.data().slice());
       return ignoringSink;
     });
     const sink = new RecordingSink();
-    must(a.links.findLink('b'), 'a relayed link').open(request({ interaction: 'response', data }), sink);
+    must(a.links.findLink('b'), 'a relayed link').open(createRequest({ interaction: 'response', data }), sink);
     await world.until(() => sink.itemCount === 1);
     assert.equal(Buffer.compare(sink.lastData, data), 0);
     assert.ok(c.metrics.sum('scalebus_link_relayed_bytes_total') > 10_000_000);
@@ -84,7 +84,7 @@ describe('a relay', () => {
     const { world, a, b } = await startCut();
     b.links.accept = () => undefined;
     const link = must(a.links.findLink('c'), 'a link');
-    const ask = request({ kind: 'relay', interaction: 'channel', data: textToBytes('b') });
+    const ask = createRequest({ kind: 'relay', interaction: 'channel', data: textToBytes('b') });
     const streams = Array.from({ length: 255 }, () => link.open(ask, new RecordingSink()));
     const above = askToRelay(link, 'b');
     await world.run(100);
@@ -100,7 +100,7 @@ describe('a relay', () => {
     const { world, a, b, c } = await startCut();
     b.links.accept = (connection) => connection.pause();
     const connection = new StreamConnection(world.simulator, 'b');
-    const ask = request({ kind: 'relay', interaction: 'channel', data: textToBytes('b'), credit: windowItems });
+    const ask = createRequest({ kind: 'relay', interaction: 'channel', data: textToBytes('b'), credit: windowItems });
     const stream = must(a.links.findLink('c'), 'a link').open(ask, connection);
     assert.ok(typeof stream !== 'string');
     connection.attach(stream);

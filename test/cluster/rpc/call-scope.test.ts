@@ -16,13 +16,15 @@ describe('call scope', () => {
   it('adds nothing when no SDK is registered', () => {
     const scope = scopeOf();
     const headers = { tenant: 'a' };
-    assert.equal(scope.inject(headers), headers);
+    assert.equal(scope.addTraceHeaders(headers), headers);
   });
 
   it('propagates the active trace to the remote handler', () => {
     register();
     const scope = scopeOf();
-    const headers = context.with(ROOT_CONTEXT.setValue(traceKey, '00-abc-def-01'), () => scope.inject({ tenant: 'a' }));
+    const headers = context.with(ROOT_CONTEXT.setValue(traceKey, '00-abc-def-01'), () =>
+      scope.addTraceHeaders({ tenant: 'a' }),
+    );
     assert.deepEqual(headers, { tenant: 'a', traceparent: '00-abc-def-01' });
     const seen = scope.run(callOf(headers), () => context.active().getValue(traceKey), undefined);
     assert.equal(seen, '00-abc-def-01');
@@ -46,16 +48,17 @@ describe('call scope', () => {
 
   it('traces from the first call on when an SDK registers later', () => {
     const scope = scopeOf();
-    assert.equal(scope.inject(undefined), undefined);
+    assert.equal(scope.addTraceHeaders(undefined), undefined);
     register();
-    const sent = context.with(ROOT_CONTEXT.setValue(traceKey, '00-abc-def-01'), () => scope.inject(undefined));
+    const sent = context.with(ROOT_CONTEXT.setValue(traceKey, '00-abc-def-01'), () => scope.addTraceHeaders(undefined));
     assert.deepEqual(sent, { traceparent: '00-abc-def-01' });
   });
 
   it('checks for an SDK once per clock reading', () => {
     const turn = { reading: 7 };
     const scope = new CallScope({ tracing: true, inheritance: 'lazy' }, turn);
-    const inject = (): unknown => context.with(ROOT_CONTEXT.setValue(traceKey, 'x'), () => scope.inject(undefined));
+    const inject = (): unknown =>
+      context.with(ROOT_CONTEXT.setValue(traceKey, 'x'), () => scope.addTraceHeaders(undefined));
     assert.equal(inject(), undefined);
     register();
     assert.equal(inject(), undefined, 'the same reading');
@@ -68,7 +71,7 @@ describe('call scope', () => {
   it('leaves headers alone when tracing is off', () => {
     register();
     const scope = scopeOf(false);
-    const sent = context.with(ROOT_CONTEXT.setValue(traceKey, '00-abc-def-01'), () => scope.inject(undefined));
+    const sent = context.with(ROOT_CONTEXT.setValue(traceKey, '00-abc-def-01'), () => scope.addTraceHeaders(undefined));
     assert.equal(sent, undefined);
   });
 

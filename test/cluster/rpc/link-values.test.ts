@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { call, channel, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.js';
-import { LinkCodec, LinkValues } from '../../../src/cluster/rpc/link-values.js';
+import { LinkCodec, LinkCodecs } from '../../../src/cluster/rpc/link-values.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
 import { PayloadView } from '../../../src/base/payload-view.js';
@@ -127,14 +127,14 @@ describe('rpc/link values', () => {
     const { link } = fakeLink();
     Object.assign(link.peer, { account: 'hall' });
     const decodeIn = (heapBytes: number): unknown =>
-      new LinkValues(codec, () => heapBytes).codecFor(link, codec).decode(bytes);
+      new LinkCodecs(codec, () => heapBytes).codecFor(link, codec).decode(bytes);
     assert.throws(() => decodeIn(2 ** 28), /send it in parts/);
     assert.ok(Array.isArray(decodeIn(2 ** 32)));
   });
 
   it('survive random definitions', () => {
     cluster = new MemoryRpc(simulator, simulator.random);
-    const values = new LinkValues(createMsgpackCodec());
+    const values = new LinkCodecs(createMsgpackCodec());
     const random = new SeededRandom(3);
     const { link, opened } = fakeLink();
     const sender = linkCodec(link);

@@ -9,7 +9,7 @@ describe('a bridge on a full disk', function () {
 
   function concerns(lab: BridgeLab): string[] {
     return healthOf(lab.node)
-      .list()
+      .listRaisedWarnings()
       .flatMap(({ kind, subject }) => (subject.startsWith('bridge up') ? kind : []));
   }
 

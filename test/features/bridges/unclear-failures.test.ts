@@ -117,13 +117,13 @@ describe('a batch that fails without a clear reason @slow', function () {
       assert.match((await lab.info()).parts[0]?.servers[0]?.error ?? '', /no rows/);
     }
     assert.ok(server.requests < 300, String(server.requests));
-    assert.match(healthOf(lab.node).list()[0]?.message ?? '', /cannot write: no rows/);
+    assert.match(healthOf(lab.node).listRaisedWarnings()[0]?.message ?? '', /cannot write: no rows/);
     server.isBad = () => false;
     await lab.cluster.pass(45_000);
     assert.deepEqual(await counts(), [1000, 0, 0]);
     assertOrder(server.stored, lab.published, 20);
     assert.equal((await lab.info()).parts[0]?.servers[0]?.error, undefined);
-    assert.deepEqual(healthOf(lab.node).list(), []);
+    assert.deepEqual(healthOf(lab.node).listRaisedWarnings(), []);
   });
 
   it('does not blame the messages of one forward because those of another succeed', async () => {

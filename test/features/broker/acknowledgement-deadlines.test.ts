@@ -26,8 +26,8 @@ async function startSlow(names: readonly string[], gateway: SlowGateway): Promis
         onClosed: () => undefined,
         isChecking: () => gateway.isChecking === true,
       }),
-    findCommandsIn: () => undefined,
-    reportUnwanted: () => undefined,
+    findCommandFilter: () => undefined,
+    reportUnreceived: () => undefined,
   });
   return brokers.startAll();
 }

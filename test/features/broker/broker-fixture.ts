@@ -81,13 +81,13 @@ export class BrokerFixture {
       limits: read(brokerLimits, { sysPeriodMs: 0, slots: 4, ...limits }),
       packetBytesMax,
       counters,
-      concerns: new NodeHealth(simulator),
+      health: new NodeHealth(simulator),
       otherNodes: { hasMissingSeeds: () => false, watchLost: () => () => undefined },
       gate: this.gate,
       ...(readHeap && {
         users: new UserQuotas(new Usage({ clock: simulator, readHeap, watchHeap, onLoss }), {
           verifiesUsers: true,
-          usual: read(brokerLimits, limits).quotas,
+          defaultQuotas: read(brokerLimits, limits).quotas,
         }),
       }),
       devices,

@@ -1,7 +1,7 @@
 import { mock } from 'node:test';
 import type { BusSubscription } from '../../../src/cluster/bus/api.js';
 import assert from 'node:assert/strict';
-import { Interest } from '../../../src/features/broker/interest.js';
+import { ClientFilterSubscription } from '../../../src/features/broker/interest.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
@@ -39,7 +39,10 @@ describe('MQTT messages in a cluster', function routes() {
   });
 
   it('need one pattern on the bus for 100,000 filters @slow', () => {
-    const interest = new Interest({ bus: createLocalBus(), clock: new Simulator({ seed: 1 }) }, () => undefined);
+    const interest = new ClientFilterSubscription(
+      { bus: createLocalBus(), clock: new Simulator({ seed: 1 }) },
+      () => undefined,
+    );
     for (const id of numbers(100_000)) interest.add(`car/${id}/command`);
     assert.deepEqual(interest.patterns, ['/mqtt/car/**']);
     interest.stop();
@@ -53,7 +56,7 @@ describe('MQTT messages in a cluster', function routes() {
       subscriptions.push(subscribe(...given));
       return subscriptions.at(-1);
     });
-    const interest = new Interest({ bus, clock }, () => undefined);
+    const interest = new ClientFilterSubscription({ bus, clock }, () => undefined);
     const reaches = (topic: string): boolean => bus.publish(`/mqtt/${topic}`, 1).local === 1;
     for (const id of numbers(60)) {
       interest.add(`car${id}/door`);
@@ -67,7 +70,7 @@ describe('MQTT messages in a cluster', function routes() {
 
   it('remove many filters over several turns, and keep one that is needed again', async () => {
     const clock = new Simulator({ seed: 1 });
-    const interest = new Interest({ bus: createLocalBus(), clock }, () => undefined);
+    const interest = new ClientFilterSubscription({ bus: createLocalBus(), clock }, () => undefined);
     const filters = numbers(2000).map((id) => `car/${id}`);
     for (const filter of filters) interest.add(filter);
     for (const filter of filters) interest.delete(filter);

@@ -207,12 +207,10 @@ describe('MQTT sessions in a cluster', function sessions() {
   });
 
   it('have a checker that finds lost, duplicated, reordered and misdelivered messages', () => {
-    const sent = numbers(3).map((payload) => ({ payload, qos: 2, line: '', isPromised: true }) as const);
-    assert.deepEqual(findDeliveryViolations('r', sent, ['1', '0', '0', 'x'], { isOnce: true, isOrdered: true }), [
-      'r got x, which was not for it',
-      'r got 0 twice',
-      'r got 1 too early',
-      'r did not get 2',
-    ]);
+    const sent = numbers(3).map((payload) => ({ payload, qos: 2, orderingKey: '', mustArrive: true }) as const);
+    assert.deepEqual(
+      findDeliveryViolations('r', sent, ['1', '0', '0', 'x'], { isExactlyOnce: true, isOrdered: true }),
+      ['r got x, which was not for it', 'r got 0 twice', 'r got 1 too early', 'r did not get 2'],
+    );
   });
 });

@@ -33,8 +33,8 @@ async function startPlant(deviceSlots = 8, options: NodeOptions = {}): Promise<S
     await fleet.open(node, true);
     return {
       accept: (client) => fleet.accept(node.name, client),
-      findCommandsIn: () => undefined,
-      reportUnwanted: () => undefined,
+      findCommandFilter: () => undefined,
+      reportUnreceived: () => undefined,
     };
   };
   const { cluster } = await brokers.startAll();

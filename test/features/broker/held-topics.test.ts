@@ -31,7 +31,7 @@ describe('the topics that another broker holds back', () => {
     const findStopped = (addedBytes: number, passedMs: number): string[] => {
       holding.add('queued', 0, addedBytes);
       nowMs += passedMs;
-      own.review();
+      own.update();
       return ['ann', 'bob'].filter((owner) => other.has('a', owner));
     };
     assert.deepEqual(findStopped(300, 0), []);
@@ -52,10 +52,10 @@ describe('the topics that another broker holds back', () => {
       isCrowded: () => false,
       slots: () => [],
     } as unknown as HeldTopicsDeps);
-    held.review();
+    held.update();
     assert.equal(held.isIdle, false);
     state = 'light';
-    held.review();
+    held.update();
     assert.equal(held.isIdle, true);
   });
 
@@ -77,7 +77,7 @@ describe('the topics that another broker holds back', () => {
       isStrict: () => true,
       slots: () => [{ clients: { all: new Map(clients) } }],
     } as unknown as HeldTopicsDeps);
-    held.review();
+    held.update();
     const topics = ['$tenant/acme/', '$tenant/zeta/', ''].flatMap((root) => [`${root}t1`, `${root}$p2p/c1`]);
     assert.deepEqual(
       topics.filter((topic) => held.has(topic, 'another login')),

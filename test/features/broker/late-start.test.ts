@@ -8,7 +8,7 @@ describe('a broker with replication that admits no client yet', () => {
     const names = ['a', 'b', 'c', 'd', 'e'];
     const brokers = new SimBrokers(1, names, {}, withReplication(names));
     const readRemedy = (): string => {
-      const concerns = healthOf(brokers.cluster.node('a')).list();
+      const concerns = healthOf(brokers.cluster.node('a')).listRaisedWarnings();
       return concerns.find(({ subject }) => subject === 'MQTT broker')?.remedy ?? '';
     };
     await brokers.open(['a']);

@@ -131,8 +131,8 @@ describe('messages of a broker', () => {
   it('[MQTT 3.1.1, 4.8.0-2] close the connection without an acknowledgement if they cannot be accepted now', async () => {
     const devices: BrokerDevices = {
       accept: (client) => Object.assign(new RecordingOwner(), { outcome: () => 'retry' as const }).take(client),
-      findCommandsIn: () => undefined,
-      reportUnwanted: () => undefined,
+      findCommandFilter: () => undefined,
+      reportUnreceived: () => undefined,
     };
     const fixture = await new BrokerFixture({ devices }).start();
     const client = await fixture.connect('client', { protocolVersion: 4 });

@@ -40,7 +40,7 @@ async function assertWithheld(brokers: SimBrokers, node: string): Promise<void> 
 }
 
 function concernKinds({ cluster }: SimBrokers): string[] {
-  const concerns = cluster.running.flatMap((node) => healthOf(cluster.node(node)).list());
+  const concerns = cluster.running.flatMap((node) => healthOf(cluster.node(node)).listRaisedWarnings());
   return concerns.filter(({ subject }) => subject === 'MQTT sessions').map(({ kind }) => kind);
 }
 
@@ -193,7 +193,7 @@ describe('a broker with missing stored sessions', function missing() {
     await connectAll(brokers, 'a', clients);
     assert.ok(clients.every(({ state }) => state === 'connected'));
     const concerns = healthOf(cluster.node('a'))
-      .list()
+      .listRaisedWarnings()
       .filter(({ subject }) => subject.startsWith('MQTT'));
     assert.match(
       concerns.map(({ kind, message }) => `${kind}: ${message}`).join('\n'),

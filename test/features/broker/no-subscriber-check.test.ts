@@ -140,7 +140,7 @@ describe('a report that only its sinks receive', () => {
     brokers.openDevices = async (node) => {
       await fleet.open(node, true);
       const accept = (client: Parameters<SimFleet['accept']>[1]): void => fleet.accept(node.name, client);
-      return { accept, findCommandsIn: () => undefined, reportUnwanted: () => undefined };
+      return { accept, findCommandFilter: () => undefined, reportUnreceived: () => undefined };
     };
     await brokers.startAll();
     await cluster.settle(

@@ -16,7 +16,7 @@ describe('the outbox of a broker', () => {
     };
     const counters = { slotRetries: 0, slotTimeouts: 0, messagesRefused: 0 };
     const peers = { request } as unknown as BrokerPeers;
-    const outbox = new SlotOutbox({ clock, peers, source: 's', findOwner: () => 'b', counters });
+    const outbox = new SlotOutbox({ clock, peers, instanceId: 's', findOwner: () => 'b', counters });
     const answered: string[] = [];
     const post = (filter: string): void => outbox.post([0, 1], { kind: 'probe', filter }, () => answered.push(filter));
     const tickAfter = async (ms: number): Promise<string> => {
@@ -42,7 +42,7 @@ describe('the outbox of a broker', () => {
       const clock = new Simulator({ seed: 1 });
       const counters = { slotRetries: 0, slotTimeouts: 0, messagesRefused: 0 };
       const peers = { request: async () => ({ confirmed: [], answers: [] }) } as unknown as BrokerPeers;
-      const outbox = new SlotOutbox({ clock, peers, source: 's', findOwner: () => 'b', counters });
+      const outbox = new SlotOutbox({ clock, peers, instanceId: 's', findOwner: () => 'b', counters });
       for (let left = count; left > 0; left -= 1) outbox.post([0], { kind: 'probe', filter: 'a' });
       for (let ticks = 20; ticks > 0; ticks -= 1) {
         outbox.tick();

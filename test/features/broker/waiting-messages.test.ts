@@ -14,8 +14,8 @@ describe('a broker whose messages wait for slow sinks', () => {
           onUnsubscribe: () => undefined,
           onClosed: () => undefined,
         }),
-      findCommandsIn: () => undefined,
-      reportUnwanted: () => undefined,
+      findCommandFilter: () => undefined,
+      reportUnreceived: () => undefined,
     };
     const fixture = await new BrokerFixture({ devices, inFlightMax: 20_000 }).start();
     const publish = async (id: string, count: number): Promise<RawClient> => {

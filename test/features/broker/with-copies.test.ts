@@ -78,7 +78,7 @@ describe('MQTT brokers with replication', function copies() {
     await brokers.open(['a']);
     const subjects = (): string[] =>
       healthOf(brokers.cluster.node('a'))
-        .list()
+        .listRaisedWarnings()
         .map(({ subject }) => subject);
     assert.ok(subjects().includes('MQTT broker'));
     await brokers.open(['b']);

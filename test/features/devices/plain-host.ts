@@ -27,7 +27,7 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
           secrets: new NodeSecrets(),
           cipher: new NodeCipher(),
           logger: silentLogger,
-          concerns: new NodeHealth(clock),
+          health: new NodeHealth(clock),
         },
         [],
       ),
@@ -35,7 +35,7 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
         bus: () => assert.fail('no history is on'),
         durablePublisher: undefined,
         log: { warn: () => undefined },
-        isOnElsewhere: () => false,
+        mayRunOnOtherNode: () => false,
       }),
       hold: {},
       uptime: {

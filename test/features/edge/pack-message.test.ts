@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { finishNow } from '../../../src/base/time/slices.js';
-import { packMessage } from '../../../src/features/edge/pack-message.js';
+import { preEncodeMessage } from '../../../src/features/edge/pack-message.js';
 import { takePackedPart } from '../../../src/io/codec/packed-parts.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { inlineByte, plainByte } from '../../../src/io/codec/msgpack-forms.js';
@@ -11,7 +11,7 @@ describe('a large message of an edge', () => {
 
   it('that is an event yields its encoded bytes once, and has a size for the quota', () => {
     const [codec, message] = [createMsgpackCodec(), { kind: 'event', value }];
-    finishNow(packMessage(message, true));
+    finishNow(preEncodeMessage(message, true));
     assert.ok(Math.abs((findDecodedSize(value) ?? 0) - codec.encode(value).length) < 20);
     assert.deepEqual(codec.decode(takePackedPart(message) ?? new Uint8Array()), value);
     assert.equal(takePackedPart(message), undefined);
@@ -20,7 +20,7 @@ describe('a large message of an edge', () => {
   it('is encoded without msgpack records on a hub that may not generate code, unless it contains a Map', () => {
     const forms = [value, [value, new Map()]].map((given) => {
       const message = { kind: 'item', value: given };
-      finishNow(packMessage(message, false));
+      finishNow(preEncodeMessage(message, false));
       const bytes = takePackedPart(message) ?? new Uint8Array();
       assert.deepEqual(createMsgpackCodec().decode(bytes), given);
       return bytes[0];

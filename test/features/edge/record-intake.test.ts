@@ -16,7 +16,7 @@ describe('a hub that receives a record too heavy for its heap', () => {
     assert.deepEqual(values, ['first', 'gap: not-recorded', 'last']);
     assert.equal((await pair.info('edge', 'kept')).upstream?.[0]?.waiting, 0);
     const lost = healthOf(pair.cluster.node('hub'))
-      .list()
+      .listRaisedWarnings()
       .filter(({ kind }) => kind === 'lost');
     assert.match(JSON.stringify(lost), /records of edge edge1 in stream all.*\/hall\/x.*bytes of memory/);
     await pair.stop();

@@ -7,7 +7,7 @@ import { EdgePair } from './edge-pair.js';
 const collectAll = { sources: [{ edge: '*', stream: 'readings' }] };
 
 function stoppedAt(pair: EdgePair, node: string): readonly string[] {
-  const concerns = healthOf(pair.cluster.node(node)).list();
+  const concerns = healthOf(pair.cluster.node(node)).listRaisedWarnings();
   return concerns.flatMap(({ kind, subject }) => (kind === 'stopped' ? [subject] : []));
 }
 

@@ -57,8 +57,8 @@ describe('watchSilence', () => {
     const simulator = new Simulator({ seed: 1 });
     let bytes = 0;
     let isSilent = false;
-    const pulse = { countBytes: () => bytes, ask: () => undefined };
-    watchSilence(simulator, pulse, { isWanted: () => true, onChange: (value) => (isSilent = value) });
+    const pulse = { countBytes: () => bytes, ping: () => undefined };
+    watchSilence(simulator, pulse, { isEnabled: () => true, onChange: (value) => (isSilent = value) });
     const seen: boolean[] = [];
     for (const quietMs of [4000, 4000, 4000, 5500, 60_000, 4000, 4000, 4000]) {
       bytes += 1;

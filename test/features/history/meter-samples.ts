@@ -1,4 +1,4 @@
-import { advance, type Meter, undo } from '../../../src/features/history/api/machine/meter.js';
+import { applyReading, type Meter, undoWrongReadings } from '../../../src/features/history/api/machine/meter.js';
 import { pickRandom, type Random } from '../../../src/base/random.js';
 
 /** A reading of a meter. */
@@ -48,10 +48,10 @@ function countUses(values: readonly number[]): { uses: number[]; highRestarts: S
     }
     if (value > 0) run.push(value);
     const { total } = meter;
-    takeBack(uses, undo(meter, value));
+    takeBack(uses, undoWrongReadings(meter, value));
     if (total !== meter.total) highRestarts.delete(lastRestart);
     const { from, step = 0 } = meter;
-    uses.push(advance(meter, value));
+    uses.push(applyReading(meter, value));
     if (meter.from >= from) continue;
     lastRestart = uses.length - 1;
     if (step > 0 && value > 100 * step) highRestarts.add(lastRestart);

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { HistoryIntake } from '../../../src/features/history/intake/history-intake.js';
-import { OwnTimes } from '../../../src/features/history/intake/own-times.js';
+import { TimestampAssigner } from '../../../src/features/history/intake/own-times.js';
 import { NaiveStore } from './naive-store.js';
 import { collect, describeHistoryStore } from './store-contract.js';
 
 describeHistoryStore('the naive store', (check) => {
   const store = new NaiveStore();
-  const times = new OwnTimes();
+  const times = new TimestampAssigner();
   const intake = new HistoryIntake({ tenant: undefined, onDrop: (_topic, _count, why) => assert.fail(why) });
   const publish = (topic: string, value: unknown): Promise<void> => {
-    const { points, entries } = intake.take({ topic, value, timeMs: Date.now() }, times);
+    const { points, entries } = intake.eventToRows({ topic, value, timeMs: Date.now() }, times);
     store.addEntries(entries);
     return store.write(points);
   };

@@ -10,7 +10,7 @@ async function startNode(options: { readonly history?: true } = {}) {
   const logger = { ...silentLogger, error: (text: string) => void errors.push(text) };
   const cluster = new SimCluster(1, ['a']);
   const node = await cluster.settle(cluster.start('a', { data: 'data', logger, ...options }));
-  const listConcerns = (): string[] => Array.from(healthOf(node).list(), ({ message }) => message);
+  const listConcerns = (): string[] => Array.from(healthOf(node).listRaisedWarnings(), ({ message }) => message);
   return { cluster, node, errors, listConcerns };
 }
 

@@ -73,7 +73,7 @@ class Pair {
 
   async publish(topic: string, atMs: number, fields: object): Promise<void> {
     const value = { ...fields, timeMs: this.startMs + atMs };
-    const { points, entries } = this.#intake.take({ topic, value, timeMs: 0 });
+    const { points, entries } = this.#intake.eventToRows({ topic, value, timeMs: 0 });
     await this.#naive.write(points);
     this.#naive.addEntries(entries);
     await this.fixture.publish(topic, value);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { createWork } from '../../../src/cli/command-work.js';
+import { createCommandRuntime } from '../../../src/cli/command-work.js';
 import { ClusterError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { backUp } from '../../../src/features/operations/commands/back-up.js';
@@ -64,7 +64,11 @@ async function runBackup(
     return wait(durationMs);
   };
   const guest = makeGuest(() => stages[pauses] ?? stages.at(-1) ?? 'ready', wait, condition);
-  const work = createWork({ terminal, connect: () => Promise.resolve(guest) }, { timeoutMs, json: false }, []);
+  const work = createCommandRuntime(
+    { terminal, connect: () => Promise.resolve(guest) },
+    { timeoutMs, json: false },
+    [],
+  );
   const { path, remove } = makeFolder();
   try {
     await work.connect((connected) => backUp({ ...connected, pause }, join(path, 'monday')));

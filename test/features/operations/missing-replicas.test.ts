@@ -4,7 +4,7 @@ import { findMissingReplicas } from '../../../src/features/operations/missing-re
 /** Each letter is a process on the machine of that name. */
 function judge(machines: string): string {
   const dataNodes = Array.from(machines, (machine, at) => ({ name: `n${at}`, machine, copies: 3 as const }));
-  const rest = { hasRegistry: true, voters: [], streams: [], leaderless: [], roles: [], unlisted: [] };
+  const rest = { hasRegistry: true, voters: [], streams: [], leaderless: [], roles: [], unawaitedConsumers: [] };
   return findMissingReplicas({ ...rest, self: 'n0', copies: 3, dataNodes })
     .map(({ message }) => message)
     .join();

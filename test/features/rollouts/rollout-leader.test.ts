@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/base/errors.js';
-import { messageHoldOf } from '../../../src/features/devices/api/message-hold.js';
+import { rolloutHooksOf } from '../../../src/features/devices/api/message-hold.js';
 import { SimFleet } from '../../../src/testing/scenarios/devices/sim-fleet.js';
-import { extend } from '../../../src/features/rollouts/firmware-service.js';
+import { createExtension } from '../../../src/features/rollouts/firmware-service.js';
 import { RolloutChecker } from '../../../src/testing/scenarios/rollouts/rollout-checker.js';
 import { UpdatingDevice } from '../../../src/testing/scenarios/rollouts/updating-device.js';
 import { healthOf } from '../../../src/host/node-health.js';
@@ -34,7 +34,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual(await site.show(), [`halted ${reason}`, 'a done', failure, 'c done', 'd absent', 'e absent']);
     assert.deepEqual(
       healthOf(plant.node('a'))
-        .list()
+        .listRaisedWarnings()
         .map(({ message }) => message),
       [reason],
     );
@@ -49,7 +49,7 @@ describe('features/rollouts/rollout-leader', () => {
     assert.deepEqual(await site.show(), ['done', 'a done', 'b done', 'c done', 'd done', 'e skipped it was removed']);
     assert.deepEqual([had.orders, new Set(bad.orders.map((order) => readField(order, 'id'))).size], [[], 2]);
     assert.notEqual(readField(away.orders[0], 'ticket'), readField(good.orders[0], 'ticket'));
-    assert.deepEqual(healthOf(plant.node('a')).list(), []);
+    assert.deepEqual(healthOf(plant.node('a')).listRaisedWarnings(), []);
     await plant.done(plant.resources.delete(['rollout/two']));
     await plant.pass(1000);
     assert.deepEqual((await plant.settle(registry.list('/rollouts'))).entries, []);
@@ -244,7 +244,7 @@ describe('features/rollouts/rollout-leader', () => {
     await plant.settle(plant.node('a').devices.put('lamp/a'));
     await site.apply();
     const other = plant.node((await site.status()).node === 'a' ? 'b' : 'a');
-    const ask = (id: string) => plant.settle(extend(hostOf(other)).firmware({ product: 'lamp', id }));
+    const ask = (id: string) => plant.settle(createExtension(hostOf(other)).firmware({ product: 'lamp', id }));
     const watching = takeRows(other.rollouts.watch('two'));
     await plant.pass(1000);
     const order = await ask('a');
@@ -326,7 +326,7 @@ describe('features/rollouts/rollout-leader', () => {
     client.say('lamp/a/report', { firmware: '1' });
     await site.apply({}, 2000);
     const keep = (event: string): Promise<boolean> | undefined =>
-      messageHoldOf(plant.node('a')).keep?.(
+      rolloutHooksOf(plant.node('a')).storeProgress?.(
         { product: 'lamp', id: 'a' },
         { kind: 'event', device: { product: 'lamp', id: 'a' }, event, data: { state: 'downloading' } },
       );
@@ -384,7 +384,7 @@ describe('features/rollouts/rollout-leader', () => {
         devices.map(({ device, state }) => `${device} ${state}`),
         [`lamp${prefix}/a done`, `lamp${prefix}/b failed`, `lamp${prefix}/c done`],
       );
-      assert.deepEqual([checker.faults, checker.ordered, checker.repeats], [[], 2, 0]);
+      assert.deepEqual([checker.faults, checker.ordered, checker.repeatedOrderCount], [[], 2, 0]);
     });
   }
 

@@ -63,7 +63,7 @@ describe('a rule with very many other parts', () => {
     const step = { path: '', work: { kind: 'action', wait: 'none', create: () => fail() } } as const;
     const steps = Array.from({ length: 12_000 }, () => step);
     const actions = [{ path: 'steps', work: { kind: 'steps', steps } } as const];
-    equal(outlastsOutputs({ actions, onFailure: undefined, escalateMs: [], hasProgramStep: false, names: [] }), false);
+    equal(outlastsOutputs({ actions, onFailure: undefined, escalateMs: [], hasCustomStep: false, names: [] }), false);
   });
 
   it('compiles one long template in slices, and finds an error at its end', () => {

@@ -70,7 +70,7 @@ describe('a broken rule', () => {
         await plant.pass(200);
       }
       return healthOf(node)
-        .examine()
+        .listAllWarnings()
         .flatMap(({ kind, subject, message }) => (subject.endsWith('rule hot') ? [`${kind}: ${message}`] : []));
     };
     assert.deepEqual(await findSubjects(), [

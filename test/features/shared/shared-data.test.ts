@@ -268,7 +268,7 @@ describe('shared data after a partition', () => {
     await all(empty.set('x', 'partial'), empty.set('y', 'new'));
     await heal();
     assert.deepEqual(await all(empty.get('x'), empty.get('y')), ['whole', 'new']);
-    const concerns = sim.running.flatMap((name) => healthOf(sim.node(name)).list());
+    const concerns = sim.running.flatMap((name) => healthOf(sim.node(name)).listRaisedWarnings());
     assert.equal(concerns.filter(({ kind }) => kind === 'lost').length, 1);
   });
 

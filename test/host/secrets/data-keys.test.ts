@@ -88,7 +88,7 @@ class Vault extends SimCluster {
   }
 
   concerns(): string[] {
-    const all = this.running.flatMap((name) => healthOf(this.node(name)).list());
+    const all = this.running.flatMap((name) => healthOf(this.node(name)).listRaisedWarnings());
     return all.filter(({ subject }) => subject.startsWith('secrets')).map(({ message }) => message);
   }
 
@@ -164,7 +164,7 @@ describe('the data key @slow', () => {
     const seen = new Set<string>();
     const note = (): boolean => {
       for (const name of vault.running.filter((one) => vault.node(one).state === 'running')) {
-        const listed = healthOf(vault.node(name)).list();
+        const listed = healthOf(vault.node(name)).listRaisedWarnings();
         for (const { subject, message } of listed) if (subject.startsWith('secrets')) seen.add(message);
       }
       return false;
@@ -187,7 +187,7 @@ describe('the data key @slow', () => {
     await vault.settle(vault.start('b', { dataKey: first }));
     const findConcern = (): boolean =>
       healthOf(vault.node('b'))
-        .list()
+        .listRaisedWarnings()
         .some(({ subject }) => subject.startsWith('secrets'));
     assert.equal(findConcern() || (await vault.simulator.runUntil(findConcern, 40_000)), false);
   });
@@ -198,7 +198,7 @@ describe('the data key @slow', () => {
     await vault.restart('a', { dataKey: first });
     await vault.settle(vault.start('b', { dataKey: first }));
     const ofB = healthOf(vault.node('b'));
-    await vault.until(() => ofB.list().some(({ subject }) => subject === 'secrets of node b'), 15_000);
+    await vault.until(() => ofB.listRaisedWarnings().some(({ subject }) => subject === 'secrets of node b'), 15_000);
   });
 
   it('raises a warning on a new node that takes over devices with plaintext secrets', async () => {
@@ -209,7 +209,7 @@ describe('the data key @slow', () => {
     await vault.restart('a', { dataKey: first });
     await vault.settle(vault.begin('b', { dataKey: first }));
     const ofB = healthOf(vault.node('b'));
-    await vault.until(() => ofB.list().some(({ subject }) => subject === 'secrets of node b'), 15_000);
+    await vault.until(() => ofB.listRaisedWarnings().some(({ subject }) => subject === 'secrets of node b'), 15_000);
   });
 
   it('raises a warning immediately for a data directory that had no key, and mentions no earlier keys', async () => {
@@ -218,7 +218,7 @@ describe('the data key @slow', () => {
     await vault.settle(vault.stop('a'));
     await vault.settle(vault.begin('a', { dataKey: first }));
     const concern = healthOf(vault.node('a'))
-      .list()
+      .listRaisedWarnings()
       .find(({ subject }) => subject === 'secrets of node a');
     assert.equal(concern?.remedy, 'wait until this is gone on all nodes');
   });
@@ -232,7 +232,7 @@ describe('the data key @slow', () => {
       await vault.settle(vault.stop(name));
       await vault.settle(vault.begin(name, { key: clusterKey, dataKey: first }));
       for (let step = 0; step < 40; step += 1) {
-        const concerns = vault.running.flatMap((one) => healthOf(vault.node(one)).list());
+        const concerns = vault.running.flatMap((one) => healthOf(vault.node(one)).listRaisedWarnings());
         for (const { subject, message } of concerns) if (subject.startsWith('secrets')) seen.add(message);
         await vault.pass(250);
       }
@@ -246,7 +246,7 @@ describe('the data key @slow', () => {
     await vault.restart('a', {});
     await vault.applyAccount('PLANTED-1');
     await vault.restart('a', { dataKey: first });
-    const concerns = healthOf(vault.node('a')).list();
+    const concerns = healthOf(vault.node('a')).listRaisedWarnings();
     assert.ok(concerns.some(({ subject }) => subject === 'secrets of node a'));
   });
 
@@ -256,7 +256,7 @@ describe('the data key @slow', () => {
     await vault.restart('a', { dataKey: first, earlierDataKeys: [second] });
     dataKeysOf(vault.node('a')).holders.add({ isConverted: async () => false, convert: async () => false });
     await vault.pass(3000);
-    const concerns = healthOf(vault.node('a')).list();
+    const concerns = healthOf(vault.node('a')).listRaisedWarnings();
     assert.match(concerns.find(({ subject }) => subject === 'secrets of node a')?.message ?? '', /checked again$/);
   });
 
@@ -266,7 +266,7 @@ describe('the data key @slow', () => {
     await vault.restart('a', { dataKey: first });
     await vault.settle(vault.begin('b', { dataKey: first }));
     await vault.until(() => vault.find('PLANTED').includes('b %24state'));
-    const listed = healthOf(vault.node('b')).list();
+    const listed = healthOf(vault.node('b')).listRaisedWarnings();
     assert.ok(listed.some(({ subject }) => subject === 'secrets of node b'));
   });
 
@@ -378,7 +378,7 @@ describe('the data key @slow', () => {
     const vault = await Vault.of({ a: { key: clusterKey, dataKey: first } });
     await vault.joinUnlinked({ key: clusterKey, dataKey: first });
     await vault.pass(40_000);
-    const concerns = healthOf(vault.node('a')).list();
+    const concerns = healthOf(vault.node('a')).listRaisedWarnings();
     const concern = concerns.find(({ subject }) => subject === 'secrets of node a');
     assert.match(`${concern?.message}: ${concern?.remedy}`, / x: these nodes have no link to this one/);
   });

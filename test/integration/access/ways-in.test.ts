@@ -161,7 +161,7 @@ describe('the entry points', function suite() {
       }
       const declared = (await loadOperations()).flatMap((one) => {
         if (one.kind !== 'operation' || one.wire === undefined || one.http !== undefined) return [];
-        const [weakest = 'none'] = callers.find(([, caller]) => isAdmitted(() => one.admit(input, caller))) ?? [];
+        const [weakest = 'none'] = callers.find(([, caller]) => isAdmitted(() => one.checkAccess(input, caller))) ?? [];
         return `${one.wire.service.name}/${one.wire.name}: ${weakest}`;
       });
       const listed = Object.entries(methodsByAccount).flatMap(([kind, all]) =>
@@ -195,8 +195,8 @@ describe('the entry points', function suite() {
         const callerOf = (account: string): Caller => new Caller({ name: account, account }, site.node.parts.access);
         const routes = toRoutes([...ownOperations, ...(await loadOperations())]);
         for (const { operation } of routes.filter((route) => addresses.includes(route.operation.http ?? ''))) {
-          operation.admit({}, callerOf(only));
-          assert.throws(() => operation.admit({}, callerOf(name)), { code: 'unauthorized' }, operation.http);
+          operation.checkAccess({}, callerOf(only));
+          assert.throws(() => operation.checkAccess({}, callerOf(name)), { code: 'unauthorized' }, operation.http);
         }
       });
     }

@@ -238,7 +238,7 @@ describe('simulated devices', function () {
   });
 
   it('report every 10 s, send an event every 10 minutes, and install in 2 s', () => {
-    const { everyMs, eventEveryMs, installMs } = read(simulationFlags, {}, { of: 'a simulation' });
+    const { everyMs, eventEveryMs, installMs } = read(simulationFlags, {}, { ownerName: 'a simulation' });
     assert.deepEqual([everyMs, eventEveryMs, installMs], [10_000, 600_000, 2000]);
   });
 

@@ -14,7 +14,7 @@ import { GuestLinks } from '../../../src/cluster/link/guest-links.js';
 import { resolveLinkOptions } from '../../../src/cluster/link/link-options.js';
 import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
-import { pattern, RecordingSink, request } from '../../../src/testing/conformance/link-pair.js';
+import { patternedBytes, RecordingSink, createRequest } from '../../../src/testing/conformance/link-pair.js';
 import { CountedMetrics } from '../../testing/counted-metrics.js';
 import { TestSecrets } from '../../cluster/link/link-world.js';
 import { freePort } from '../../../bench/harness/ports.js';
@@ -42,8 +42,11 @@ describe('other RSocket clients call a node', () => {
     );
     assert.equal(String(response.data), 'ping');
     assert.equal(String(response.metadata), 'route');
-    const long = await single(socket.requestResponse({ data: Buffer.from(pattern(1_000_000)) }));
-    assert.ok(Buffer.from(pattern(1_000_000)).equals(toBuffer(long.data)), 'fragments of ours are put together by it');
+    const long = await single(socket.requestResponse({ data: Buffer.from(patternedBytes(1_000_000)) }));
+    assert.ok(
+      Buffer.from(patternedBytes(1_000_000)).equals(toBuffer(long.data)),
+      'fragments of ours are put together by it',
+    );
     assert.deepEqual(await items(socket.requestStream({ data: Buffer.from('5') }), 2), ['1', '2', '3', '4', '5']);
     const sent = Flowable.just({ data: Buffer.from('a') }, { data: Buffer.from('b') }, { data: Buffer.from('c') });
     assert.deepEqual(await items(socket.requestChannel(sent), 10), ['a', 'b', 'c']);
@@ -58,8 +61,8 @@ describe('other RSocket clients call a node', () => {
   it('rsocket-js 1.0.0-alpha.3', async () => {
     const socket = await connectNew(node.node.address.port);
     assert.deepEqual(await askNew(socket, 'ping', 'route'), ['ping', 'route']);
-    const [long] = await askNew(socket, Buffer.from(pattern(300_000)).toString('latin1'));
-    assert.equal(long?.length, Buffer.from(pattern(300_000)).toString('latin1').length);
+    const [long] = await askNew(socket, Buffer.from(patternedBytes(300_000)).toString('latin1'));
+    assert.equal(long?.length, Buffer.from(patternedBytes(300_000)).toString('latin1').length);
     assert.deepEqual(await streamNew(socket, '5', 2), ['1', '2', '3', '4', '5']);
     await assert.rejects(askNew(socket, 'fail'), (error: { code?: number }) => error.code === 0x301);
     socket.close();
@@ -172,16 +175,16 @@ function answer(incoming: IncomingStream, seen: string[]): StreamSink {
 async function callAll(link: Link): Promise<void> {
   const ask = async (data: Uint8Array): Promise<RecordingSink> => {
     const sink = new RecordingSink();
-    assert.notEqual(typeof link.open(request({ interaction: 'response', data }), sink), 'string');
+    assert.notEqual(typeof link.open(createRequest({ interaction: 'response', data }), sink), 'string');
     await waiter.until(() => sink.isOver);
     return sink;
   };
   assert.deepEqual((await ask(textToBytes('ping'))).events, ['next |ping', 'complete']);
-  assert.equal((await ask(pattern(1_000_000))).lastData.length, 1_000_000);
+  assert.equal((await ask(patternedBytes(1_000_000))).lastData.length, 1_000_000);
   assert.match((await ask(textToBytes('fail'))).events.join(' '), /^fail 0x201 no/);
 
   const numbers = new RecordingSink();
-  const stream = link.open(request({ interaction: 'stream', credit: 2, data: textToBytes('5') }), numbers);
+  const stream = link.open(createRequest({ interaction: 'stream', credit: 2, data: textToBytes('5') }), numbers);
   await waiter.until(() => numbers.itemCount === 2);
   await waiter.rest();
   assert.equal(numbers.itemCount, 2);
@@ -190,7 +193,7 @@ async function callAll(link: Link): Promise<void> {
   assert.deepEqual(numbers.events.slice(-2), ['next |5', 'complete']);
 
   const echo = new RecordingSink();
-  const channel = link.open(request({ interaction: 'channel', credit: 10, data: textToBytes('a') }), echo);
+  const channel = link.open(createRequest({ interaction: 'channel', credit: 10, data: textToBytes('a') }), echo);
   assert.ok(typeof channel !== 'string');
   await waiter.until(() => channel.credit > 0);
   channel.next(emptyBytes, textToBytes('b'));
@@ -203,7 +206,7 @@ async function callAll(link: Link): Promise<void> {
   );
   const note = new RecordingSink();
   assert.notEqual(
-    typeof link.open(request({ interaction: 'fire-and-forget', data: textToBytes('note') }), note),
+    typeof link.open(createRequest({ interaction: 'fire-and-forget', data: textToBytes('note') }), note),
     'string',
   );
 }

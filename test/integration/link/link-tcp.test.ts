@@ -5,7 +5,12 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { addressToText } from '../../../src/base/address.js';
-import { type LinksFixture, pattern, RecordingSink, request } from '../../../src/testing/conformance/link-pair.js';
+import {
+  type LinksFixture,
+  patternedBytes,
+  RecordingSink,
+  createRequest,
+} from '../../../src/testing/conformance/link-pair.js';
 import { TlsConnections } from '../../../src/io/transport/tls-connections.js';
 import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.js';
 import { relayCapability } from '../../../src/cluster/link/relay.js';
@@ -58,7 +63,7 @@ describe('links over TCP', () => {
       stream.nextAndComplete(new Uint8Array(0), payload.data().slice());
       return ignoringSink;
     });
-    const data = pattern(3_000_000);
+    const data = patternedBytes(3_000_000);
     let sink = new RecordingSink();
     let link: Link | undefined;
     // On a busy machine, such short looks may replace the link once more.
@@ -66,7 +71,7 @@ describe('links over TCP', () => {
       const present = left.node.links.findLink('node-b');
       if (present !== undefined && present !== link) {
         [link, sink] = [present, new RecordingSink()];
-        link.open(request({ interaction: 'response', data }), sink);
+        link.open(createRequest({ interaction: 'response', data }), sink);
       }
       return sink.itemCount === 1;
     });
@@ -113,7 +118,7 @@ describe('links over TCP', () => {
     const sinks = Array.from({ length: 8192 }, () => {
       const sink = new RecordingSink();
       assert.notEqual(
-        typeof link?.open(request({ interaction: 'response', data: new Uint8Array(100) }), sink),
+        typeof link?.open(createRequest({ interaction: 'response', data: new Uint8Array(100) }), sink),
         'string',
       );
       return sink;
@@ -139,7 +144,7 @@ describe('links over TCP', () => {
     });
     for (let count = 0; count < 5; count += 1) {
       const sink = new RecordingSink();
-      left.node.links.findLink('b')?.open(request({ interaction: 'response' }), sink);
+      left.node.links.findLink('b')?.open(createRequest({ interaction: 'response' }), sink);
       await waiter.until(() => sink.isOver);
       assert.deepEqual(sink.events, ['next |', 'complete']);
     }

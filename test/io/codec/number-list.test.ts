@@ -5,7 +5,7 @@ import * as fc from 'fast-check';
 import { must } from '../../../src/base/assert.js';
 import { isNumberList } from '../../../src/base/collections/number-list.js';
 import { findDataError } from '../../../src/base/data.js';
-import { toLiveBytes, toObjectBytes } from '../../../src/base/heap-bytes.js';
+import { estimateMutableBytes, toObjectBytes } from '../../../src/base/heap-bytes.js';
 import { findJsonError } from '../../../src/base/json-data.js';
 import { finishNow } from '../../../src/base/time/slices.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
@@ -36,7 +36,7 @@ describe('a long list of numbers that is read in slices', () => {
   it('is sized and validated like any other list, even after a program has changed it', () => {
     const judge = (list: unknown): unknown[] => [
       toObjectBytes(list),
-      toLiveBytes(list, Infinity, true),
+      estimateMutableBytes(list, Infinity, true),
       findDataError(list),
       findJsonError(list),
     ];

@@ -11,7 +11,7 @@ import { HttpClient, type HttpRequest, urlToRequest } from '../../../src/io/http
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 
 describe('the HTTP client', () => {
-  const client = new HttpClient({ answerBytesMax: 1000 });
+  const client = new HttpClient({ responseBytesMax: 1000 });
   let server: Server | undefined;
   afterEach(() => server?.close().closeAllConnections());
 
@@ -42,7 +42,7 @@ describe('the HTTP client', () => {
         if (held.push(response) < count) return;
         for (const one of held.splice(0)) one.writeHead(200, { connection }).end(long);
       });
-      const [own, answers] = [new HttpClient({ answerBytesMax: long.length }), new TurnBudget(clock, 2)];
+      const [own, answers] = [new HttpClient({ responseBytesMax: long.length }), new TurnBudget(clock, 2)];
       let [turn, isDone] = [0, false];
       const countTurn = (): void => void (isDone || ((turn += 1), setImmediate(countTurn)));
       countTurn();
@@ -121,7 +121,7 @@ describe('the HTTP client', () => {
 
   for (const resends of [true, false]) {
     it(`sends a request ${resends ? 'again' : 'only once'} if a reused connection breaks`, async () => {
-      const own = new HttpClient({ answerBytesMax: 1000, socketsMax: 1, resends });
+      const own = new HttpClient({ responseBytesMax: 1000, socketsMax: 1, resends });
       let count = 0;
       const request = await serve((got, response) => ((count += 1) === 2 ? got.socket.destroy() : response.end()));
       await own.request(request);

@@ -80,7 +80,7 @@ describe('a request through a proxy', () => {
       } else socket.end('HTTP/1.1 407 Login\r\n\r\n');
     });
     const url = `http://me:p%40ss@127.0.0.1:${await listen(server)}`;
-    const client = new HttpClient({ answerBytesMax: 100, socketsMax });
+    const client = new HttpClient({ responseBytesMax: 100, socketsMax });
     rig.onEnd(() => client.close());
     const get = (target: string, more = {}, headers = {}) =>
       client.request({ ...urlToRequest(target, headers, { ca }), method: 'GET', proxy: urlToProxy(url, ''), ...more });
@@ -170,7 +170,7 @@ describe('a request through a proxy', () => {
     rig.setEnv('NODE_USE_ENV_PROXY', '1');
     rig.setEnv('http_proxy', url);
     const login = urlToRequest(`http://127.0.0.1:${port}/login`, { authorization: 'Bearer secret' });
-    const { text } = await new HttpClient({ answerBytesMax: 100 }).request({ ...login, method: 'GET' });
+    const { text } = await new HttpClient({ responseBytesMax: 100 }).request({ ...login, method: 'GET' });
     assert.deepEqual([text, seen.length], ['direct', 0]);
   });
 

@@ -14,8 +14,8 @@ describe('the URL of a database', () => {
       schema: undefined,
       tls: false,
       optionalTls: undefined,
-      mayAskForKey: false,
-      checksName: true,
+      mayRequestPublicKey: false,
+      verifiesHostName: true,
       unused: [],
     };
     assert.deepEqual(readDatabaseUrl({ url, password: 123_456 }), expected);
@@ -119,7 +119,7 @@ describe('the URL of a database', () => {
 
   it('allows MySQL public key retrieval only if explicitly enabled', () => {
     const allowed = ['true', 'TRUE', '1', 'yes', '', 'never', 'flase', 'false'].filter(
-      (word) => readDatabaseUrl({ url: `mysql://db/shop?allowPublicKeyRetrieval=${word}` }).mayAskForKey,
+      (word) => readDatabaseUrl({ url: `mysql://db/shop?allowPublicKeyRetrieval=${word}` }).mayRequestPublicKey,
     );
     assert.deepEqual(allowed, ['true', 'TRUE', '1', 'yes']);
   });
@@ -143,7 +143,7 @@ describe('the URL of a database', () => {
   });
 });
 
-function describeTls({ tls, optionalTls, checksName }: DatabaseAddress): string {
+function describeTls({ tls, optionalTls, verifiesHostName: checksName }: DatabaseAddress): string {
   if (optionalTls !== undefined) return optionalTls;
   if (tls === undefined || tls === false) return 'none';
   if (tls.verify === false) return 'encrypt';

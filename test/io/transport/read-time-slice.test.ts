@@ -75,7 +75,13 @@ describe('a connection among busy ones', () => {
     it(`waits for its turn if many sockets ${event} simultaneously`, () => {
       const clock = new TurnClock();
       mock.method(clock, 'setTimer', () => () => undefined);
-      const shared = { clock, reading: new ReadTimeSlice(clock, 2), lingerMs: 1000, heldBytesMax: 1, remote: 'a' };
+      const shared = {
+        clock,
+        readTimeSlice: new ReadTimeSlice(clock, 2),
+        lingerMs: 1000,
+        heldBytesMax: 1,
+        remote: 'a',
+      };
       const work = mock.fn(() => clock.pass(1.2));
       const sockets = Array.from({ length: 10 }, () => Object.assign(new Socket(), { end: work }));
       for (const socket of sockets) {
@@ -99,7 +105,7 @@ describe('a connection among busy ones', () => {
         socket: new Socket(),
         clock,
         lingerMs: 1000,
-        reading,
+        readTimeSlice: reading,
         heldBytesMax: 65_536,
         awake: undefined,
         remote: name,
@@ -118,17 +124,21 @@ describe('a connection among busy ones', () => {
     };
     const [a, b, c] = [open('a'), open('b'), open('c')];
     for (let turn = 0; turn < 3; turn += 1) clock.turn(0);
-    assert.deepEqual([a.take(Uint8Array.of(1)), a.take(Uint8Array.of(2))], [true, false]);
-    assert.deepEqual([b.take(Uint8Array.of(1)), c.take(Uint8Array.of(1))], [false, false]);
+    assert.deepEqual([a.onSocketBytes(Uint8Array.of(1)), a.onSocketBytes(Uint8Array.of(2))], [true, false]);
+    assert.deepEqual([b.onSocketBytes(Uint8Array.of(1)), c.onSocketBytes(Uint8Array.of(1))], [false, false]);
     assert.deepEqual(got, ['a1', 'a2']);
     clock.turn(0);
     assert.deepEqual(got, ['a1', 'a2', 'b1', 'c1']);
-    assert.deepEqual([a.take(Uint8Array.of(3)), b.take(Uint8Array.of(2))], [false, false], 'that was all of this turn');
+    assert.deepEqual(
+      [a.onSocketBytes(Uint8Array.of(3)), b.onSocketBytes(Uint8Array.of(2))],
+      [false, false],
+      'that was all of this turn',
+    );
     for (let turn = 0; turn < 6; turn += 1) clock.turn(0);
     assert.deepEqual(got.slice(4), ['a3', 'b2']);
 
     c.reserveReadTime();
-    for (const connection of [a, a, b, c]) connection.take(Uint8Array.of(4));
+    for (const connection of [a, a, b, c]) connection.onSocketBytes(Uint8Array.of(4));
     assert.deepEqual(got.slice(6), ['a4', 'a4', 'c4']);
   });
 });

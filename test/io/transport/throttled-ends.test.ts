@@ -24,15 +24,15 @@ function toConnection(socket: Socket, clock: TurnClock, writesAtOnce: boolean): 
     socket,
     clock,
     lingerMs: 1000,
-    reading: new ReadTimeSlice(clock, 1000),
+    readTimeSlice: new ReadTimeSlice(clock, 1000),
     heldBytesMax: 1000,
     awake: undefined,
     remote: 'client',
     certificate: undefined,
-    atOnceBytesMax: writesAtOnce ? Number.POSITIVE_INFINITY : 0,
+    directWriteBytesMax: writesAtOnce ? Number.POSITIVE_INFINITY : 0,
     reset: () => socket.destroy(),
   });
-  socket.on('data', (bytes: Buffer) => connection.take(new Uint8Array(bytes)));
+  socket.on('data', (bytes: Buffer) => connection.onSocketBytes(new Uint8Array(bytes)));
   return connection;
 }
 

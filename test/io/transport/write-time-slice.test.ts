@@ -41,12 +41,12 @@ describe('the time slice for writing to clients', () => {
     const log: unknown[] = [];
     const all = Array.from({ length: 300 }, (_, at) => at);
     for (const at of all) {
-      timeSlice.count(10);
+      timeSlice.countMessage(10);
       clock.afterTurn(() => write(timeSlice, clock, 1, () => log.push(at)));
     }
     clock.spend(25);
     assert.ok(timeSlice.mustWait(begunAt));
-    timeSlice.readLater(() => log.push('read'));
+    timeSlice.whenResumed(() => log.push('read'));
     clock.endTurn();
     assert.equal(log.length, 0);
     clock.countTurns(() => 0);
@@ -59,12 +59,12 @@ describe('the time slice for writing to clients', () => {
     const log: string[] = [];
     const send = (name: string, left: number): void => {
       log.push(name);
-      timeSlice.count(17 * 2 ** 20);
+      timeSlice.countMessage(17 * 2 ** 20);
       for (let count = 0; count < 2; count += 1) write(timeSlice, clock, 20, () => log.push('w'));
-      if (left > 0 && timeSlice.mustWait(clock.now())) timeSlice.readLater(() => send(name, left - 1));
+      if (left > 0 && timeSlice.mustWait(clock.now())) timeSlice.whenResumed(() => send(name, left - 1));
     };
     send('a', 2);
-    timeSlice.readLater(() => send('b', 0));
+    timeSlice.whenResumed(() => send('b', 0));
     clock.countTurns(() => 0);
     assert.equal(log.join(' '), 'a w w a w w b w w a w w');
     assert.ok(!timeSlice.isBehind);
@@ -75,7 +75,7 @@ describe('the time slice for writing to clients', () => {
     const timeSlice = new WriteTimeSlice(clock);
     const begunAt = clock.now();
     const answers = [24, 1].map((ms) => {
-      for (let count = 0; count < 400; count += 1) timeSlice.count(10);
+      for (let count = 0; count < 400; count += 1) timeSlice.countMessage(10);
       clock.spend(ms);
       return timeSlice.mustWait(begunAt);
     });
@@ -106,7 +106,7 @@ describe('the time slice for writing to clients', () => {
     const clock = new SpentClock();
     const timeSlice = new WriteTimeSlice(clock);
     let written = 0;
-    timeSlice.count(65 * 2 ** 20);
+    timeSlice.countMessage(65 * 2 ** 20);
     for (let count = 0; count < 50; count += 1) write(timeSlice, clock, 1, () => (written += 1));
     assert.deepEqual(
       clock.countTurns(() => written),

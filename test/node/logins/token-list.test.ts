@@ -17,8 +17,11 @@ describe('the list of API tokens', () => {
       readings += 1;
       return Promise.reject(new ClusterError('damaged', 'the resources cannot be read'));
     };
-    const list = new TokenList({ registry, clock, logger: silentLogger, readMarks });
-    const [{ living, endedIds }] = await settleLoading(clock, Promise.all([list.read(), list.read(), list.read()]));
+    const list = new TokenList({ registry, clock, logger: silentLogger, readPasswordFingerprints: readMarks });
+    const [{ validTokens: living, endedIds }] = await settleLoading(
+      clock,
+      Promise.all([list.read(), list.read(), list.read()]),
+    );
     assert.deepEqual([living.map(({ id }) => id), endedIds, readings], [['0123456789ab'], [], 1]);
     await settleLoading(clock, list.read());
     assert.equal(readings, 2);

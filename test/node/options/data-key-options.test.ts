@@ -43,7 +43,7 @@ describe('the options for the data key', () => {
     const sealed = `${derive('id').toString('hex', 0, 4)}:${bytes.toString('base64')}`;
     const parts = { secrets: new NodeSecrets(), cipher: new NodeCipher(), logger: silentLogger };
     const concerns = { raise: () => () => undefined };
-    const keys = new DataKeys({ ...parts, nodeName: 'a', concerns }, keysOf({ dataKey: key }));
+    const keys = new DataKeys({ ...parts, nodeName: 'a', health: concerns }, keysOf({ dataKey: key }));
     assert.equal(keys.open(sealed, 'here'), 'grün');
     assert.throws(() => keys.open(sealed, 'there'), { code: 'damaged' });
   });

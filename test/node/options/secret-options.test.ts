@@ -3,7 +3,7 @@ import { createNode } from '../../../src/node/create-node.js';
 import { read } from '../../../src/config/read.js';
 import { consoleFields } from '../../../src/console/console-options.js';
 
-const checkConsoleOptions = (options: object): unknown => read(consoleFields, options, { of: 'createConsole' });
+const checkConsoleOptions = (options: object): unknown => read(consoleFields, options, { ownerName: 'createConsole' });
 
 describe('options with secrets', () => {
   it('are not shown when they have the wrong type', () => {

@@ -29,8 +29,8 @@ async function startPlant(deviceSlots: number) {
     await fleet.open(node, true);
     return {
       accept: (client) => fleet.accept(node.name, client),
-      findCommandsIn: () => undefined,
-      reportUnwanted: () => undefined,
+      findCommandFilter: () => undefined,
+      reportUnreceived: () => undefined,
     };
   };
   await brokers.startAll();

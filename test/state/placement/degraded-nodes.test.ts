@@ -43,7 +43,7 @@ describe('a cluster with slow disks @slow', () => {
     const { cluster } = nodes;
     const hasConcern = (name: string): boolean =>
       healthOf(cluster.node(name))
-        .list()
+        .listRaisedWarnings()
         .some(({ subject }) => subject === `node ${name}`);
     return cluster.running.filter(hasConcern);
   }

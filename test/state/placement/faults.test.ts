@@ -34,7 +34,7 @@ function kill(...some: readonly string[]): void {
 
 function concerns(kind: string): readonly string[] {
   return [...nodes.roles.keys()]
-    .flatMap((name) => healthOf(nodes.cluster.node(name)).list())
+    .flatMap((name) => healthOf(nodes.cluster.node(name)).listRaisedWarnings())
     .filter((one) => one.kind === kind && one.subject === 'keys of words')
     .map(({ message, remedy }) => `${message} ${remedy}`);
 }

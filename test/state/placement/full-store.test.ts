@@ -21,7 +21,7 @@ function storeOf(nodes: PlacedNodes, name: string): LogStateStore {
 
 const ownerOf = (nodes: PlacedNodes, key: string) => nodes.role(nodes.placesOf(key).owner);
 const faultOf = (nodes: PlacedNodes, key: string) => ownerOf(nodes, key).findRoomFault?.(nodes.role('a').slotOf(key));
-const concerns = (nodes: PlacedNodes, name: string) => healthOf(hostOf(nodes.cluster.node(name))).list();
+const concerns = (nodes: PlacedNodes, name: string) => healthOf(hostOf(nodes.cluster.node(name))).listRaisedWarnings();
 
 function write(nodes: PlacedNodes, key: string, length?: number): Promise<unknown> {
   const value = length === undefined ? undefined : new Uint8Array(length);

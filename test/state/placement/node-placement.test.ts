@@ -77,10 +77,10 @@ describe('placement on whole nodes', () => {
     await assert.rejects(nodes.call('a', 'k', 'w'), { code: 'unavailable' });
     assert.match(warnings.join(), /nodes differ in the slots/);
     const concerns = healthOf(nodes.cluster.node('a'));
-    assert.match(concerns.list()[0]?.message ?? '', /^Node b defines other `slots`/);
+    assert.match(concerns.listRaisedWarnings()[0]?.message ?? '', /^Node b defines other `slots`/);
     await nodes.stop('b');
     assert.equal(await nodes.call('a', 'k', 'w'), 'w');
-    await nodes.cluster.until(() => concerns.list().length === 0);
+    await nodes.cluster.until(() => concerns.listRaisedWarnings().length === 0);
   });
 
   it('is ready when all slots have owners and followers', async () => {

@@ -140,7 +140,7 @@ for (const strict of [false, true]) {
       assert.equal(await copiesOfWrite(owner), 2);
       nodes.kill(second);
       await assert.rejects(nodes.call(owner, 'k', 'alone', { timeoutMs: 15_000 }));
-      const concerns = healthOf(nodes.cluster.node(owner)).list();
+      const concerns = healthOf(nodes.cluster.node(owner)).listRaisedWarnings();
       assert.ok(concerns.some(({ kind, subject }) => kind === 'stopped' && subject === 'keys of words'));
     });
 
@@ -311,7 +311,7 @@ describe('a change of `strict` @slow', () => {
     await nodes.cluster.pass(7000);
     await nodes.calm();
     assert.equal(await nodes.call(lone, 'k', 'four', patient), 'one two three four');
-    const concerns = healthOf(nodes.cluster.node(lone)).list();
+    const concerns = healthOf(nodes.cluster.node(lone)).listRaisedWarnings();
     assert.ok(concerns.some(({ kind, subject }) => kind === 'lost' && subject === 'keys of words'));
   });
 

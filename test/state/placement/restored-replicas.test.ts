@@ -47,7 +47,9 @@ async function restoreOneOfTwo(): Promise<void> {
 }
 
 function concerns(): string {
-  return JSON.stringify([...nodes.roles.keys()].flatMap((name) => healthOf(nodes.cluster.node(name)).list()));
+  return JSON.stringify(
+    [...nodes.roles.keys()].flatMap((name) => healthOf(nodes.cluster.node(name)).listRaisedWarnings()),
+  );
 }
 
 async function assertWaitsForLast(): Promise<void> {

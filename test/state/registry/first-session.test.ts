@@ -23,7 +23,7 @@ describe('a node that starts without its registry', () => {
     const { cluster, backend, node, starting } = start('continue');
     const concerns = (): string[] =>
       healthOf(node)
-        .list()
+        .listRaisedWarnings()
         .map(({ kind, subject, message }) => `${kind} ${subject}: ${message}`);
     await cluster.settle(starting);
     for (const state of ['connected', 'reconnected']) {

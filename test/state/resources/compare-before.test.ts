@@ -47,7 +47,7 @@ describe('an apply that specifies the expected previous documents', () => {
       .map((one) => Object.assign({}, one, { tags: {} }));
     const sources = [{ file: '', text: '', before: {} }];
     await assert.rejects(
-      apply.findAble(sources, () => Promise.resolve(older)),
+      apply.findSupportingNodes(sources, () => Promise.resolve(older)),
       { code: 'incompatible' },
     );
   });

@@ -76,7 +76,7 @@ describe('a connection test', () => {
     const instances = plant.node('a').rpc.instances(test.service.name);
     const older = instances.map((one) => Object.assign({}, one, { service: { ...one.service, methods: {} } }));
     await assert.rejects(
-      test.findAble([], () => Promise.resolve(older)),
+      test.findSupportingNodes([], () => Promise.resolve(older)),
       /upgrade the nodes first/,
     );
   });

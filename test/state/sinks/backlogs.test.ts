@@ -340,12 +340,12 @@ describe('the backlog of a stuck rule or bridge', function () {
   }
 
   function concerns(): string {
-    const all = cluster.running.flatMap((name) => healthOf(cluster.node(name)).list());
+    const all = cluster.running.flatMap((name) => healthOf(cluster.node(name)).listRaisedWarnings());
     return all.flatMap(({ kind, subject, message }) => (kind === 'stopped' ? `${subject}: ${message}` : [])).join('\n');
   }
 
   function remedyOf(subject: string): string {
-    const all = cluster.running.flatMap((name) => healthOf(cluster.node(name)).list());
+    const all = cluster.running.flatMap((name) => healthOf(cluster.node(name)).listRaisedWarnings());
     return all.find((one) => one.kind === 'stopped' && one.subject === subject)?.remedy ?? '';
   }
 

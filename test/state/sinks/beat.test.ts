@@ -9,7 +9,7 @@ function open() {
   const sent: string[] = [];
   const begin = (name: string): (() => void) => {
     const end = beat.begin();
-    if (beat.isOn) beat.later(() => sent.push(name));
+    if (beat.isOn) beat.atNextBeat(() => sent.push(name));
     else sent.push(name);
     return end;
   };
@@ -29,7 +29,7 @@ function createSender(busyShare: number): (storingMs: (index: number) => number)
         sentAt.add(simulator.now());
         simulator.setTimer(after(simulator.now(), storingMs(index)), end);
       };
-      if (beat.isOn) beat.later(send);
+      if (beat.isOn) beat.atNextBeat(send);
       else send();
       await cluster.pass(5);
     }

@@ -85,7 +85,7 @@ describe('state/sinks', () => {
     assert.equal(await keep('b', 1), 'retry');
     const concerns = (): unknown[] =>
       healthOf(cluster.node('b'))
-        .list()
+        .listRaisedWarnings()
         .filter(({ subject }) => subject === 'rule pass');
     assert.equal(concerns().length, 1);
     assert.match(concernOf('b', 'rule pass'), /it is away Start its node.*registry delete/);
@@ -106,7 +106,7 @@ describe('state/sinks', () => {
     for (const name of ['a', 'c']) {
       assert.equal(await keep(name, 2), 'retry');
       const advice = healthOf(cluster.node(name))
-        .list()
+        .listRaisedWarnings()
         .map(({ remedy }) => remedy);
       assert.match(advice.join(), /Start.* \(?b\b/);
       assert.doesNotMatch(advice.join(), /remove|delete|lose a|"home":"c"/);
@@ -205,7 +205,7 @@ describe('state/sinks', () => {
   }
 
   function concernOf(name: string, subject: string): string {
-    const concerns = healthOf(cluster.node(name)).list();
+    const concerns = healthOf(cluster.node(name)).listRaisedWarnings();
     const found = concerns.find((one) => one.kind === 'stopped' && one.subject === subject);
     return found === undefined ? '' : `${found.message} ${found.remedy}`;
   }

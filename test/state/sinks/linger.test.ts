@@ -12,11 +12,11 @@ function createNode({ limitMs = 200, costMs = 5 } = {}) {
   const store = (): void => {
     state.batches += 1;
     busyMs += costMs;
-    linger.end();
+    linger.recordOutcome();
   };
   const send = (sender: string): boolean => {
     const lingers = linger.mayLinger(sender);
-    if (lingers) linger.later(store);
+    if (lingers) linger.withNextBatch(store);
     return lingers;
   };
   /** Each report comes from another device. Returns the number of batches. */
@@ -98,7 +98,7 @@ describe('the linger of reports', () => {
   it('serves live subscribers within a beat, and before the sinks', () => {
     const { clock, linger } = createNode();
     const order: string[] = [];
-    linger.later(() => order.push('sink'));
+    linger.withNextBatch(() => order.push('sink'));
     linger.live?.(() => order.push('first'));
     clock.run(beatMs);
     assert.deepEqual([...order], ['first']);

@@ -90,7 +90,7 @@ describe('a growing cluster', () => {
     assert.doesNotThrow(() => checkMayAcknowledge(cluster.node('b')));
     assert.ok(
       healthOf(cluster.node('b'))
-        .examine()
+        .listAllWarnings()
         .some(({ subject }) => subject === 'option copies of b'),
     );
   });

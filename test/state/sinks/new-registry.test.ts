@@ -149,7 +149,7 @@ describe('sinks that a new registry does not know', function () {
   }
 
   function concerns(name: string): string {
-    const found = healthOf(cluster.node(name)).list();
+    const found = healthOf(cluster.node(name)).listRaisedWarnings();
     return found
       .flatMap(({ subject, message, remedy }) => (subject.startsWith('takers') ? `${message} ${remedy}` : []))
       .join();

@@ -50,8 +50,8 @@ describe('one node with copies: 1', function () {
       await fleet.open(node, true);
       return {
         accept: (client) => fleet.accept(node.name, client),
-        findCommandsIn: () => undefined,
-        reportUnwanted: () => undefined,
+        findCommandFilter: () => undefined,
+        reportUnreceived: () => undefined,
       };
     };
     await brokers.open(['a'], '', alone);

@@ -19,8 +19,8 @@ function startGateways(options: NodeOptions = withReplication(names)): Promise<S
     await fleet.open(node, true);
     return {
       accept: (client) => fleet.accept(node.name, client),
-      findCommandsIn: () => undefined,
-      reportUnwanted: () => undefined,
+      findCommandFilter: () => undefined,
+      reportUnreceived: () => undefined,
     };
   };
   return brokers.startAll();

@@ -33,7 +33,7 @@ describe('the queue of a sink', () => {
     let isFull = true;
     const queue = new SinkQueue({
       id: 'stream s',
-      explain: () => ({ cause: '', remedy: '', isAway: false }),
+      diagnose: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       health: new NodeHealth(clock),
       scheduling: { kind: 'operator' },
@@ -59,7 +59,7 @@ describe('the queue of a sink', () => {
     let [isAway, stuckCount] = [true, 0];
     const queue = new SinkQueue({
       id: 'rule r',
-      explain: () => ({ cause: '', remedy: '', isAway }),
+      diagnose: () => ({ cause: '', remedy: '', isAway }),
       clock,
       health: new NodeHealth(clock),
       scheduling: { kind: 'operator' },
@@ -80,7 +80,7 @@ describe('the queue of a sink', () => {
     let [error, holdCount] = [new ClusterError('overloaded', 'the rules of the tenant are busy'), 0];
     const queue = new SinkQueue({
       id: 'rule r',
-      explain: () => ({ cause: '', remedy: '', isAway: false }),
+      diagnose: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       health: new NodeHealth(clock),
       send: byPromise(() => Promise.reject(error)),
@@ -107,7 +107,7 @@ describe('the queue of a sink', () => {
     const create = (id: string): SinkQueue =>
       new SinkQueue({
         id,
-        explain: () => ({ cause: '', remedy: '', isAway: false }),
+        diagnose: () => ({ cause: '', remedy: '', isAway: false }),
         clock,
         health: new NodeHealth(clock),
         scheduling: forTenant({ waiting: ofTenant }),
@@ -139,7 +139,7 @@ describe('the queue of a sink', () => {
     let repeatedCount = 0;
     const queue = new SinkQueue({
       id: 'rule r',
-      explain: () => ({ cause: '', remedy: '', isAway: false }),
+      diagnose: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       health: new NodeHealth(clock),
       scheduling: forTenant({ kind: 'tenant-rule' }),
@@ -164,7 +164,7 @@ describe('the queue of a sink', () => {
     let isBusy = true;
     const queue = new SinkQueue({
       id: 'rule r',
-      explain: () => ({ cause: '', remedy: '', isAway: false }),
+      diagnose: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       health: new NodeHealth(clock),
       scheduling: forTenant({ kind: 'tenant-rule' }),
@@ -192,7 +192,7 @@ describe('the queue of a sink', () => {
     let takenCount = 0;
     const queue = new SinkQueue({
       id: 'rule r',
-      explain: () => ({ cause: '', remedy: '', isAway: false }),
+      diagnose: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       health: new NodeHealth(clock),
       scheduling: forTenant({ kind: 'tenant-rule', afterAttempts: (done) => void turns.push(done) }),
@@ -218,7 +218,7 @@ describe('the queue of a sink', () => {
     const clock = new Simulator({ seed: 1 });
     const queue = new SinkQueue({
       id: 'rule r',
-      explain: () => ({ cause: '', remedy: '', isAway: true }),
+      diagnose: () => ({ cause: '', remedy: '', isAway: true }),
       clock,
       health: new NodeHealth(clock),
       scheduling: { kind: 'operator' },
@@ -245,7 +245,7 @@ describe('the queue of a sink', () => {
       const concerns = new NodeHealth(clock);
       const queue = new SinkQueue({
         id: 'stream s',
-        explain: () => ({ cause: '', remedy: '', isAway }),
+        diagnose: () => ({ cause: '', remedy: '', isAway }),
         clock,
         health: concerns,
         scheduling: { kind: 'operator' },
@@ -257,10 +257,10 @@ describe('the queue of a sink', () => {
       };
       add('hangs');
       await clock.runAsync(21_000);
-      assert.equal(concerns.list().length, 1);
+      assert.equal(concerns.listRaisedWarnings().length, 1);
       if (waitMs === 0) add('passes');
       await clock.runAsync(waitMs + 1);
-      assert.equal(concerns.list().length, count);
+      assert.equal(concerns.listRaisedWarnings().length, count);
     });
   }
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/base/assert.js';
 import { writeTickMs } from '../../../src/io/storage/machine/write-coalescer.js';
-import { joinMs } from '../../../src/state/streams/replication/beat-join.js';
+import { waitMsMax } from '../../../src/state/streams/replication/beat-join.js';
 import { durablePublisherOf } from '../../../src/state/sinks/api/durable-publisher-of.js';
 import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
@@ -122,7 +122,7 @@ describe('a stream that records 500 reports a second', () => {
     assert.equal(countEvents(), before);
     assert.equal(await cluster.settle(countReports()), count);
     await cluster.pass(30);
-    assert.ok((await timeOf(keep('b', '/report/lone'))) < joinMs);
+    assert.ok((await timeOf(keep('b', '/report/lone'))) < waitMsMax);
   });
 
   it('still delivers the reports to other subscriptions on its leader @slow', async () => {

@@ -51,11 +51,11 @@ describe('a strict stream with a degraded replica', () => {
       await slowDown(slow);
       assert.ok((await write(3000)) < 30);
       assert.equal((await findReplicas()).includes(slow), false);
-      assert.match(healthOf(nodes.cluster.node(slow)).list()[0]?.message ?? '', /has a slow disk/);
+      assert.match(healthOf(nodes.cluster.node(slow)).listRaisedWarnings()[0]?.message ?? '', /has a slow disk/);
       nodes.cluster.disk(slow).faults.delayMaxMs = 2;
       await nodes.cluster.pass(12_000);
       assert.deepEqual(await findReplicas(), three);
-      assert.deepEqual(healthOf(nodes.cluster.node(slow)).list(), []);
+      assert.deepEqual(healthOf(nodes.cluster.node(slow)).listRaisedWarnings(), []);
       assert.equal((await nodes.read('b')).includes('gap'), false);
     });
 
@@ -92,7 +92,10 @@ describe('a strict stream with a degraded replica', () => {
     nodes.options = { seeds: [] };
     await nodes.start('c');
     await nodes.cluster.pass(15_000);
-    assert.match(healthOf(nodes.cluster.node('c')).list()[0]?.message ?? '', /node a and b may have records/);
+    assert.match(
+      healthOf(nodes.cluster.node('c')).listRaisedWarnings()[0]?.message ?? '',
+      /node a and b may have records/,
+    );
     nodes.options = { seeds: ['c:7700'] };
     await nodes.start('a', 'b');
     await expectBothRecords();

@@ -34,7 +34,7 @@ async function assertWhole(node: string): Promise<void> {
 
 function hasLost(node: string): boolean {
   return healthOf(nodes.cluster.node(node))
-    .list()
+    .listRaisedWarnings()
     .some(({ kind }) => kind === 'lost');
 }
 

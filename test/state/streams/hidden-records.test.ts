@@ -121,7 +121,7 @@ describe('the hidden records of a replicated stream @slow', () => {
   it('stay on a follower that has not learned of the grace period, until the leader ends it', async () => {
     await begin(['a', 'b'], 'copies: 2');
     const [, follower] = await findRoles();
-    must(dataOwnersOf(hostOf(site.cluster.node(follower))).source, 'resources').gracesOf = () => [];
+    must(dataOwnersOf(hostOf(site.cluster.node(follower))).resources, 'resources').gracePeriodsOf = () => [];
     const { names } = site.cluster.disk(follower);
     await write(40);
     await apply('events: 4');

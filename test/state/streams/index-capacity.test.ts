@@ -30,7 +30,7 @@ async function start(definition: StreamDefinition, names = ['a']) {
   };
   const concerns = (node = 'a'): string[] =>
     healthOf(cluster.node(node))
-      .list()
+      .listRaisedWarnings()
       .map(({ subject }) => subject)
       .filter((subject) => subject.includes('index'));
   return { cluster, append, read: () => cluster.settle(read()), restart, concerns };
@@ -112,8 +112,8 @@ describe('a stream that fails to open after it has read its index', () => {
   for (const copies of [1, 2] as const) {
     it(`releases the capacity of the index, with copies: ${copies}`, async () => {
       const { cluster } = await start({}, ['a', 'b'].slice(0, copies));
-      const release = mock.method(StreamLeader.prototype, 'release');
-      const step = mock.method(StreamLeader.prototype, 'useLives');
+      const release = mock.method(StreamLeader.prototype, 'releaseIndexes');
+      const step = mock.method(StreamLeader.prototype, 'setGenerations');
       step.mock.mockImplementationOnce(() => {
         throw new ClusterError('disk-failed', 'the disk has failed');
       });

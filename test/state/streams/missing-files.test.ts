@@ -100,7 +100,7 @@ describe('a stream whose files are deleted under a running node', () => {
     assert.deepEqual(await nodes.read('a'), ['gap']);
     assert.ok(
       healthOf(nodes.cluster.node('a'))
-        .list()
+        .listRaisedWarnings()
         .some(({ kind }) => kind === 'lost'),
     );
     await nodes.append('a', 'the last');
@@ -121,7 +121,7 @@ function segmentsOf(node: string): readonly string[] {
 
 function hasLoss(node: string): boolean {
   return healthOf(nodes.cluster.node(node))
-    .list()
+    .listRaisedWarnings()
     .some(({ kind }) => kind === 'lost');
 }
 

@@ -60,7 +60,7 @@ describe('a stream on a single node', () => {
       directory,
     });
     streams = new NodeStreams({
-      isSilent: () => false,
+      isUnresponsive: () => false,
       metrics: noMetrics,
       decoder: createMsgpackCodec().createDecoder(),
       ...shared,

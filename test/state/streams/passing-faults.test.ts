@@ -24,7 +24,7 @@ const open = (node: string) => cluster.settle(cluster.node(node).streams.open('o
 
 function concerns(node: string): readonly string[] {
   return healthOf(cluster.node(node))
-    .list()
+    .listRaisedWarnings()
     .map(({ kind, subject }) => `${kind}: ${subject}`);
 }
 
@@ -293,7 +293,10 @@ describe('a node with streams under transient faults', () => {
     cluster.node('a').bus.publish('/t', 2);
     await cluster.pass(2000);
     assert.deepEqual([handled, concerns('a')], [[2], ['lost: events for stream orders']]);
-    assert.match(healthOf(cluster.node('a')).list()[0]?.message ?? '', /on \/t was not recorded.*more than 16777216/);
+    assert.match(
+      healthOf(cluster.node('a')).listRaisedWarnings()[0]?.message ?? '',
+      /on \/t was not recorded.*more than 16777216/,
+    );
   });
 
   it('warns while a full disk blocks recording, and clears the warning when recording resumes', async () => {

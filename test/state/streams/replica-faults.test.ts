@@ -152,7 +152,7 @@ describe('the replicas of a stream', () => {
     nodes.registry.cutOff('a');
     const subjects = (): readonly string[] =>
       healthOf(nodes.cluster.node('a'))
-        .list()
+        .listRaisedWarnings()
         .map(({ subject }) => subject);
     await nodes.cluster.until(() => subjects().includes('stream jobs'));
     nodes.registry.reconnect('a');

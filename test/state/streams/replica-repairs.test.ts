@@ -53,7 +53,7 @@ const define = (node: string, definition: StreamDefinition) =>
   cluster.settle(cluster.node(node).streams.define('jobs', definition));
 const append = (node: string, value: unknown) => use(node, (stream) => stream.append(value));
 const info = (node: string) => use(node, (stream) => stream.info());
-const concerns = (node: string) => healthOf(cluster.node(node)).list();
+const concerns = (node: string) => healthOf(cluster.node(node)).listRaisedWarnings();
 
 function read(node: string): Promise<unknown[]> {
   return use(node, async (stream) => {

@@ -48,7 +48,7 @@ describe('a strict stream whose three replicas have all stopped', () => {
   /** Only b and c have the last record, and c stays away. */
   async function expectWaitForC(): Promise<void> {
     await startWithout('c');
-    const [concern] = healthOf(nodes.cluster.node('b')).list();
+    const [concern] = healthOf(nodes.cluster.node('b')).listRaisedWarnings();
     assert.match(`${concern?.message} ${concern?.remedy}`, /node c may have records.*scalebus lose c/);
     await nodes.start('c');
     assert.deepEqual((await nodes.read('a')).slice(0, 2), ['one', 'two']);
@@ -69,7 +69,7 @@ describe('a strict stream whose three replicas have all stopped', () => {
     await nodes.cluster.pass(15_000);
     await nodes.start('b');
     await nodes.cluster.pass(15_000);
-    const concerns = ['a', 'b'].flatMap((name) => healthOf(nodes.cluster.node(name)).list());
+    const concerns = ['a', 'b'].flatMap((name) => healthOf(nodes.cluster.node(name)).listRaisedWarnings());
     const advice = concerns.map(({ remedy }) => remedy).join(' ');
     assert.deepEqual(advice.match(/lose \w|"home":"\w"/g), ['lose c', '"home":"b"']);
     await nodes.cluster.settle(nodes.cluster.node('a').registry.put(lostNodePath('c'), ''));
@@ -83,7 +83,7 @@ describe('a strict stream whose three replicas have all stopped', () => {
     nodes.killAll();
     nodes.cluster.disk('b').erase();
     await startWithout('c');
-    const [concern] = healthOf(nodes.cluster.node('a')).list();
+    const [concern] = healthOf(nodes.cluster.node('a')).listRaisedWarnings();
     assert.match(concern?.message ?? '', /node c may have records/);
     assert.deepEqual(concern?.remedy.match(/lose \w/g), ['lose c']);
   });

@@ -35,7 +35,7 @@ describe('the three replicas of a strict stream in a cluster of five', () => {
       nodes.options = { seeds: [`${copy}:7700`] };
       await nodes.start(...copyNodes);
       await nodes.cluster.pass(11_000);
-      const concerns = healthOf(nodes.cluster.node(copy)).list();
+      const concerns = healthOf(nodes.cluster.node(copy)).listRaisedWarnings();
       await nodes.start('a');
       await nodes.append(copy, 'three');
       assert.deepEqual(await nodes.read(copy), ['one', 'two', 'three']);
@@ -48,7 +48,7 @@ describe('the three replicas of a strict stream in a cluster of five', () => {
     const { copy = '', copyNodes = [] } = await nodes.info('a');
     nodes.killAll();
     // The replica of a ends, and the others do not know yet that its node stops.
-    const look = mock.method(StreamReplica.prototype, 'look', function (this: StreamReplica) {
+    const look = mock.method(StreamReplica.prototype, 'checkRole', function (this: StreamReplica) {
       return this.stop();
     });
     await nodes.start('a');
@@ -56,7 +56,7 @@ describe('the three replicas of a strict stream in a cluster of five', () => {
     look.mock.restore();
     await nodes.start(...copyNodes);
     await nodes.cluster.pass(11_000);
-    assert.match(healthOf(nodes.cluster.node(copy)).list()[0]?.message ?? '', /node a may have records/);
+    assert.match(healthOf(nodes.cluster.node(copy)).listRaisedWarnings()[0]?.message ?? '', /node a may have records/);
   });
 
   it('do not wait for the third one if the second never stopped @slow', async () => {

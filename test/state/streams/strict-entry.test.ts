@@ -32,14 +32,14 @@ async function takeOverAndChange(change: object): Promise<{ entry: StrictEntry; 
 describe('the first replica list of a new leader, if the registry entry has changed since the takeover', () => {
   it('is written on the second attempt if the term is the same', async () => {
     const { entry, stored } = await takeOverAndChange({});
-    assert.equal(await entry.list('first', replicas), true);
+    assert.equal(await entry.listInSync('first', replicas), true);
     assert.match(stored.value, /"holders":\["disk of a","disk of b"\]/);
   });
 
   it('is not written if another node has taken over', async () => {
     const { entry, stored } = await takeOverAndChange({ home: 'b', term: 'second' });
     const { value } = stored;
-    assert.equal(await entry.list('first', replicas), false);
+    assert.equal(await entry.listInSync('first', replicas), false);
     assert.equal(stored.value, value);
   });
 });

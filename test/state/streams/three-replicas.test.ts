@@ -87,7 +87,7 @@ describe('a stream with three replicas', () => {
       host.use = (feature) => (feature.name === 'streams' ? opening.promise.then(() => use(feature)) : use(feature));
       await nodes.start('a', 'b');
       await cluster.pass(15_000);
-      assert.match(healthOf(cluster.node('a')).list()[0]?.message ?? '', /node c may have records/);
+      assert.match(healthOf(cluster.node('a')).listRaisedWarnings()[0]?.message ?? '', /node c may have records/);
       opening.resolve();
       await cluster.settle(starting);
       assert.equal((await nodes.append('a', 'three')).sequence, 3);
@@ -102,7 +102,7 @@ describe('a stream with three replicas', () => {
 
     it('warns that it relied on the seed list, and keeps the records of a node that is not a seed @slow', async () => {
       await restartWithOldCopies(['a', 'b', 'c']);
-      const concerns = healthOf(nodes.cluster.node('c')).list();
+      const concerns = healthOf(nodes.cluster.node('c')).listRaisedWarnings();
       await nodes.append('c', 'later');
       await nodes.start('d');
       await nodes.cluster.pass(15_000);
@@ -178,10 +178,10 @@ describe('a stream with three replicas', () => {
     await nodes.start('b', 'c');
     await nodes.cluster.pass(15_000);
     await assert.rejects(nodes.info('b'));
-    assert.match(healthOf(nodes.cluster.node('b')).list()[0]?.message ?? '', /node a may have records/);
+    assert.match(healthOf(nodes.cluster.node('b')).listRaisedWarnings()[0]?.message ?? '', /node a may have records/);
     await nodes.start('a');
     assert.equal((await nodes.append('b', 'three')).sequence, 3);
-    assert.deepEqual(healthOf(nodes.cluster.node('b')).list(), []);
+    assert.deepEqual(healthOf(nodes.cluster.node('b')).listRaisedWarnings(), []);
   });
 
   it('lets the node that stopped last recover without waiting for all other replicas @slow', async () => {
@@ -205,7 +205,7 @@ describe('a stream with three replicas', () => {
       await nodes.cluster.pass(1000);
     }
     assert.deepEqual(await nodes.read('d'), ['one']);
-    assert.match(healthOf(nodes.cluster.node('c')).list()[0]?.message ?? '', /records from 2 on/);
+    assert.match(healthOf(nodes.cluster.node('c')).listRaisedWarnings()[0]?.message ?? '', /records from 2 on/);
   });
 
   it('can be defined again when every node that had it is declared lost @slow', async () => {
@@ -217,7 +217,7 @@ describe('a stream with three replicas', () => {
     await nodes.cluster.settle(Promise.all(['a', 'b', 'c'].map((name) => registry.put(`/lost/${name}`, ''))));
     await nodes.define('d', { copies: 3, strict: true });
     assert.equal((await nodes.append('e', 'new')).sequence, 1);
-    assert.equal(healthOf(nodes.cluster.node('d')).list()[0]?.kind, 'lost');
+    assert.equal(healthOf(nodes.cluster.node('d')).listRaisedWarnings()[0]?.kind, 'lost');
   });
 
   it('reports the unseen records as a gap to a reader on the losing side of a merge @slow', async () => {

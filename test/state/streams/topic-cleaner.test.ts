@@ -40,7 +40,7 @@ describe('a stream that keeps the newest records of each topic', () => {
   /** Topics and sequences as a reader gets them. */
   async function read(): Promise<readonly string[]> {
     const request = { stream: 'latest', from: { kind: 'start' }, patterns: undefined, untilNow: true } as const;
-    const source = new LogSource(log, request, { newest: leader.newest });
+    const source = new LogSource(log, request, { newestPerTopic: leader.newestPerTopic });
     const cursor = new RecordCursor();
     const records: string[] = [];
     for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createDeclaredKinds, declaredKindsFile } from '../../../scripts/forms/declared-kinds.js';
 import { loadDocumentKinds } from '../../../src/cli/file-schemas.js';
-import { type Field, formOf, isData } from '../../../src/config/field.js';
+import { type Field, formOf, isAllowedInFile } from '../../../src/config/field.js';
 import { declaredKinds } from '../../../web/forms/declared-kinds.js';
-import { findInputKind, type FormSchema, itemOf, linkParts } from '../../../web/forms/form-schema.js';
+import { findInputKind, type FormSchema, itemSchemaOf, resolveRefs } from '../../../web/forms/form-schema.js';
 import { chooseVariant, findKey } from '../../../web/forms/form-values.js';
 import { sortKinds, describeKind } from '../../../web/views/resources/kind-descriptions.js';
 
-const parts = linkParts(declaredKinds.parts);
+const parts = resolveRefs(declaredKinds.parts);
 
 const inputsByForm: Readonly<Record<string, readonly string[]>> = {
   boolean: ['choice'],
@@ -32,7 +32,7 @@ function listChoices(schema: FormSchema, depth = 0): readonly FormSchema[] {
 /** The places of the declared values for which none of these schemas has a fitting input. */
 function findMisfits(field: Field, given: readonly FormSchema[], place: string, outer: readonly object[]): string[] {
   const form = formOf(field);
-  if (outer.includes(form) || !isData(field)) return [];
+  if (outer.includes(form) || !isAllowedInFile(field)) return [];
   const schemas = given.flatMap((one) => listChoices(one));
   const go = (inner: Field, some: readonly FormSchema[], step = ''): string[] =>
     findMisfits(inner, some, place + step, [...outer, form]);
@@ -40,7 +40,7 @@ function findMisfits(field: Field, given: readonly FormSchema[], place: string, 
   if (form.kind === 'either') return form.choices.flatMap((one) => go(one, schemas));
   if (form.kind === 'union') return Object.values(form.groups).flatMap((one) => go(one, schemas));
   if (form.kind === 'list' || form.kind === 'map') {
-    return go(form.item, schemas.filter((one) => findInputKind(one) === form.kind).map(itemOf), '[]');
+    return go(form.item, schemas.filter((one) => findInputKind(one) === form.kind).map(itemSchemaOf), '[]');
   }
   const fields = schemas.flatMap(({ properties = {} }) => Object.entries(properties));
   if (form.kind === 'group') {

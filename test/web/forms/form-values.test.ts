@@ -1,11 +1,17 @@
 import assert from 'node:assert/strict';
 import { declaredKinds } from '../../../web/forms/declared-kinds.js';
-import { findInputKind, type FormSchema, itemOf, linkParts, nameToLabel } from '../../../web/forms/form-schema.js';
 import {
-  blankOf,
-  chooseForm,
+  findInputKind,
+  type FormSchema,
+  itemSchemaOf,
+  resolveRefs,
+  nameToLabel,
+} from '../../../web/forms/form-schema.js';
+import {
+  createBlankValue,
+  chooseAlternative,
   findKey,
-  findSource,
+  describeExternalSource,
   listFields,
   textToValue,
   withStringsAsWritten,
@@ -16,7 +22,7 @@ import { readTypedYaml, readYaml } from '../../../web/forms/yaml-edit.js';
 import { pathToKey, mapErrorsToFields, renameInYaml } from '../../../web/forms/yaml-positions.js';
 import { listNames, withTenant } from '../../../web/views/resources/resource-form.js';
 
-const parts = linkParts(declaredKinds.parts);
+const parts = resolveRefs(declaredKinds.parts);
 const fieldOf = (part: string, name: string): FormSchema => parts[part]?.properties?.[name] ?? {};
 
 describe('the values of a form', () => {
@@ -45,12 +51,12 @@ describe('the values of a form', () => {
     const input = fieldOf('product.commands', 'input');
     const values = [undefined, 'number', { type: 'text' }, { minutes: 'integer' }, { type: { type: 'text' } }];
     assert.deepEqual(
-      values.map((value) => findInputKind(chooseForm(input, value))),
+      values.map((value) => findInputKind(chooseAlternative(input, value))),
       ['map', 'group', 'group', 'map', 'map'],
     );
-    const login = itemOf(fieldOf('mqtt-broker', 'logins'));
-    assert.equal(chooseForm(login, { kind: 'jwt' }).title, 'jwt');
-    assert.equal(blankOf(itemOf(fieldOf('product', 'properties'))), 'number');
+    const login = itemSchemaOf(fieldOf('mqtt-broker', 'logins'));
+    assert.equal(chooseAlternative(login, { kind: 'jwt' }).title, 'jwt');
+    assert.equal(createBlankValue(itemSchemaOf(fieldOf('product', 'properties'))), 'number');
   });
 
   it('offer a limit only for types that support it, or if it is already set', () => {
@@ -61,8 +67,8 @@ describe('the values of a form', () => {
 
   it('keep a string of digits as a string, and say where a secret is stored', () => {
     assert.deepEqual([textToValue({ type: 'string' }, '007'), textToValue({ type: 'integer' }, '7')], ['007', 7]);
-    assert.equal(findSource(fieldOf('bridge', 'password'), { env: 'BRIDGE_X' }), 'The variable BRIDGE_X');
-    assert.equal(findSource(fieldOf('bridge', 'password'), '!hidden secret'), 'Stored, and hidden');
+    assert.equal(describeExternalSource(fieldOf('bridge', 'password'), { env: 'BRIDGE_X' }), 'The variable BRIDGE_X');
+    assert.equal(describeExternalSource(fieldOf('bridge', 'password'), '!hidden secret'), 'Stored, and hidden');
     assert.deepEqual(withValue({ a: 'x' }, ['a', 1], 'y'), { a: ['x', 'y'] });
   });
 

@@ -5,7 +5,7 @@ import { useApi } from '../../data/api.js';
 import { linkTo, parameter, viewName } from '../../data/routing.js';
 import { Card, Link, NextStep, Show } from '../../ui/basics.js';
 import { type Column, Pages, Table } from '../../ui/table.js';
-import { findValue, splitId } from '../resources/resource-form.js';
+import { tryParseYaml, splitId } from '../resources/resource-form.js';
 import { DeleteResource } from '../resources/resource-page.js';
 
 /** One resource as a row of `KindTable`. */
@@ -38,7 +38,7 @@ export function KindTable({ kind, title, note, empty, columns, mayChange, questi
   const loaded = useApi(address('resources', { filter: kind, after: parameter(cursorParameter), limit: 50 }), 5000);
   const rows = useMemo(
     () =>
-      loaded.data?.rows.map(({ id, text }): KindRow => Object.assign(splitId(id), { id, value: findValue(text) })) ??
+      loaded.data?.rows.map(({ id, text }): KindRow => Object.assign(splitId(id), { id, value: tryParseYaml(text) })) ??
       [],
     [loaded.data],
   );

@@ -3,7 +3,7 @@ import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
 import { linkTo } from '../../data/routing.js';
-import { fieldOf, isFields, valueToText } from '../../forms/form-values.js';
+import { fieldOf, isRecord, valueToText } from '../../forms/form-values.js';
 import { Badge, Link, NextStep } from '../../ui/basics.js';
 import { isResourcePage, ResourcePage } from '../resources/resource-page.js';
 import { KindTable } from './kind-table.js';
@@ -11,7 +11,7 @@ import { listToText } from './permissions-text.js';
 import { Usage } from './usage.js';
 
 function quotasToText(quotas: unknown): string {
-  const entries = isFields(quotas) ? Object.entries(quotas) : [];
+  const entries = isRecord(quotas) ? Object.entries(quotas) : [];
   return entries.map(([name, limit]) => `${name}: ${valueToText(limit)}`).join(' · ');
 }
 

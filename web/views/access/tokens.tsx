@@ -6,7 +6,7 @@ import { post, useApi } from '../../data/api.js';
 import type { ViewProps } from '../../data/cluster.js';
 import { timeToText } from '../../data/format.js';
 import { parameter } from '../../data/routing.js';
-import { isFields, withValue } from '../../forms/form-values.js';
+import { isRecord, withValue } from '../../forms/form-values.js';
 import { useDeclaredKinds } from '../../forms/kind-schemas.js';
 import { SchemaForm } from '../../forms/schema-form.js';
 import { Card, Code, NextStep, Notice, Show } from '../../ui/basics.js';
@@ -92,8 +92,8 @@ function TokenDialog(props: { onMade: (created: { id: string; token: string }) =
   const create = async ({ label = '', life, password = '' }: FormValues): Promise<void> => {
     // `life` is the selected choice, such as `30 days`.
     const lifeMs = Number.parseInt(life ?? '', 10) * 86_400_000;
-    const restriction = isLimited && { rights: isFields(permissions) ? permissions : {} };
-    props.onMade(await post('tokens/create', { label, lifeMs, password, ...restriction }));
+    const restriction = isLimited && { rights: isRecord(permissions) ? permissions : {} };
+    props.onMade(await post('tokens/create', { label, lifetimeMs: lifeMs, password, ...restriction }));
   };
   return (
     <Dialog

@@ -19,46 +19,46 @@ const noteFields = [{ name: 'note', label: 'Note' }];
  * most one alarm for each key, which is the string by which it separates its state and usually names a device. An
  * acknowledged alarm stays active until it clears.
  *
- * `hasDevices` is false on the page of a single device, where the table has neither a device column nor checkboxes.
+ * `listsManyDevices` is false on the page of a single device, where the table has neither a device column nor checkboxes.
  */
 export function ActiveAlarms({
-  page: { alarms, partial },
+  page: { alarms, partial: isIncomplete },
   session,
-  hasDevices = true,
+  listsManyDevices = true,
   empty,
 }: {
   page: { readonly alarms: readonly Alarm[]; readonly partial: boolean };
   session: SessionInfo;
-  hasDevices?: boolean;
+  listsManyDevices?: boolean;
   empty: string;
 }): VNode {
-  const [selected, select] = useState<ReadonlySet<string>>(new Set());
+  const [selected, setSelected] = useState<ReadonlySet<string>>(new Set());
   const findModel = useModels(session);
-  const findLabels = useLabels(session, hasDevices ? alarms.map(findDevice) : []);
-  const maySelect = hasDevices && session.manage.includes('alarms') && alarms.length > 1;
+  const findLabels = useLabels(session, listsManyDevices ? alarms.map(findDevice) : []);
+  const maySelect = listsManyDevices && session.manage.includes('alarms') && alarms.length > 1;
   return (
     <div class={maySelect ? 'active-alarms selectable-rows' : 'active-alarms'}>
       <Notice
         tone="warn"
-        text={partial ? 'Alarms may be missing, because a node cannot be reached or has lost its state.' : ''}
+        text={isIncomplete ? 'Alarms may be missing, because a node cannot be reached or has lost its state.' : ''}
       />
       {maySelect && (
         <AcknowledgeMany
-          alarms={alarms.filter(({ id, seen }) => selected.has(id) && !seen)}
-          onDone={() => select(new Set())}
+          alarms={alarms.filter(({ id, seen: isAcknowledged }) => selected.has(id) && !isAcknowledged)}
+          onDone={() => setSelected(new Set())}
         />
       )}
       <Table
         name="Active alarms"
         rows={alarms.toSorted(compareUrgency)}
-        {...(maySelect && { selection: { keys: selected, onChange: select } })}
+        {...(maySelect && { selection: { keys: selected, onChange: setSelected } })}
         keyOf={({ id }) => id}
         keepsOrder
         empty={empty}
         columns={[
           ['Severity', ({ severity }) => <Badge of={severity} />],
           ['Rule', ({ rule }) => <RuleLink rule={rule} session={session} />],
-          hasDevices && [
+          listsManyDevices && [
             'Device or key',
             (alarm) => (
               <Subject
@@ -143,13 +143,13 @@ function Deliveries({ alarm: { deliveries = [] } }: { alarm: Alarm }): VNode {
 
 /** Shows who acknowledged an alarm, and whether it is muted or escalated. */
 function HandlingStatus({
-  alarm: { seen, by = 'somebody', note = '', muted, escalation = 0 },
+  alarm: { seen: isAcknowledged, by = 'somebody', note = '', muted, escalation = 0 },
 }: {
   alarm: Alarm;
 }): VNode {
   return (
     <>
-      <Text of={seen ? `by ${by}${note && `: ${note}`}` : 'not yet'} />
+      <Text of={isAcknowledged ? `by ${by}${note && `: ${note}`}` : 'not yet'} />
       {muted !== undefined && <div class="muted">muted until {timeToText(muted.untilMs)}</div>}
       {escalation > 0 && <div class="muted">escalation {escalation}</div>}
     </>
@@ -157,10 +157,10 @@ function HandlingStatus({
 }
 
 function Actions({ alarm, mayMute }: { alarm: Alarm; mayMute: boolean }): VNode {
-  const { rule, key, id, seen, muted } = alarm;
+  const { rule, key, id, seen: isAcknowledged, muted } = alarm;
   return (
     <>
-      {!seen && (
+      {!isAcknowledged && (
         <Action
           label="Acknowledge"
           question={`The alarm ${rule} ${key} stays active, and is no longer repeated.`}

@@ -29,7 +29,12 @@ export function DeviceAlarms({
     <Card title="Alarms" tools={past}>
       <Show of={hasRules ? loaded : { data: { alarms: [], total: 0, partial: false } }}>
         {(page) => (
-          <ActiveAlarms page={page} session={session} hasDevices={false} empty="No alarm of this device is active." />
+          <ActiveAlarms
+            page={page}
+            session={session}
+            listsManyDevices={false}
+            empty="No alarm of this device is active."
+          />
         )}
       </Show>
     </Card>

@@ -17,7 +17,7 @@ import { type AlarmFilter, AlarmReason, RuleLink, Subject } from './alarm-parts.
 
 const defaultRange = '24h';
 /** Number of timeline entries per page. */
-const changesMax = 500;
+const entriesPerPage = 500;
 
 interface PastProps {
   readonly filter: AlarmFilter;
@@ -51,7 +51,7 @@ export function PastAlarms(props: PastProps): VNode {
 function Timeline({ filter: { rule, device = '', severity = '' }, session }: PastProps): VNode {
   const findModel = useModels(session);
   const range = readRange(defaultRange);
-  const query = { ...range, device, name: rule ?? '', kind: 'alarm', after: parameter('after'), limit: changesMax };
+  const query = { ...range, device, name: rule ?? '', kind: 'alarm', after: parameter('after'), limit: entriesPerPage };
   // An empty `to` means that the range ends now, so only then can new entries arrive.
   const loaded = useApi(address('timeline', query), range.to === '' ? 5000 : 0);
   const findLabels = useLabels(session, loaded.data?.items.map((one) => one.device || undefined) ?? []);

@@ -83,7 +83,7 @@ function Actions({ name, state }: Pick<BridgeInfo, 'name' | 'state'>): VNode {
 
 function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange: boolean; mayEdit: boolean }): VNode {
   // `intake.missed` counts the events that never reached the bridge's queue. They are shown with the dropped ones.
-  const { name, type, state, trouble, counters, intake, received, parts } = bridge;
+  const { name, type, state, trouble: writeError, counters, intake, received, parts } = bridge;
   const dropCounts = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
   return (
     <Card
@@ -92,14 +92,16 @@ function Bridge({ bridge, mayChange, mayEdit }: { bridge: BridgeInfo; mayChange:
       tools={
         <>
           <Badge of={state} />
-          {trouble !== undefined && <Badge of="not ready" />}
+          {writeError !== undefined && <Badge of="not ready" />}
           {mayEdit && <Edit name={name} />}
           {mayChange && <Actions name={name} state={state} />}
         </>
       }
     >
       <div class="stack">
-        {trouble !== undefined && <p class="notice bad">It cannot write, and its queue keeps filling: {trouble}</p>}
+        {writeError !== undefined && (
+          <p class="notice bad">It cannot write, and its queue keeps filling: {writeError}</p>
+        )}
         <Figures
           of={[
             ['Delivered', counters.delivered, `${numberToText(counters.repeated)} sent again`],

@@ -43,7 +43,11 @@ interface BulkWorkProps<Item> {
  * warns before the page is closed.
  */
 function useProgress<Item>({ items, work, givesUp = true }: BulkWorkProps<Item>, signal: AbortSignal): Progress<Item> {
-  const [displayedProgress, setShown] = useState<Progress<Item>>({ done: 0, failures: [], state: 'running' });
+  const [displayedProgress, setDisplayedProgress] = useState<Progress<Item>>({
+    done: 0,
+    failures: [],
+    state: 'running',
+  });
   useLayoutEffect(() => {
     const unloadWarning = new AbortController();
     addEventListener('beforeunload', (event) => event.preventDefault(), { signal: unloadWarning.signal });
@@ -51,10 +55,10 @@ function useProgress<Item>({ items, work, givesUp = true }: BulkWorkProps<Item>,
     const onProgress = (progress: Progress<Item>): void => {
       if (performance.now() - lastUpdateMs < 100) return;
       lastUpdateMs = performance.now();
-      setShown(progress);
+      setDisplayedProgress(progress);
     };
     const run = async (): Promise<void> => {
-      setShown(await runOnEach(items, work, { signal, onProgress, givesUp }));
+      setDisplayedProgress(await runOnEach(items, work, { signal, onProgress, givesUp }));
       unloadWarning.abort();
       refresh();
     };
@@ -152,7 +156,7 @@ export function BulkDialog({
   onClose: () => void;
 }): VNode {
   const { label, question, result, isDangerous, givesUp = true, fields, prepare } = action;
-  const [running, setBegun] = useState<{ readonly work: (device: string) => Promise<unknown> }>();
+  const [running, setRunning] = useState<{ readonly work: (device: string) => Promise<unknown> }>();
   const { error, start } = useWork();
   const names =
     devices.slice(0, 5).join(', ') + (devices.length > 5 ? ` and ${numberToText(devices.length - 5)} more` : '');
@@ -160,7 +164,7 @@ export function BulkDialog({
     <Modal title={`${label}: ${countToText(devices.length)}`} onClose={onClose}>
       {(close) =>
         running === undefined ? (
-          <form class="stack" onSubmit={onSubmit((values) => start(async () => setBegun({ work: prepare(values) })))}>
+          <form class="stack" onSubmit={onSubmit((values) => start(async () => setRunning({ work: prepare(values) })))}>
             <p>{question}</p>
             <p class="muted">
               <Text of={names} max={600} />

@@ -3,8 +3,8 @@ import { address } from '../../data/addresses.js';
 import { get, post } from '../../data/api.js';
 
 /** Whether the cluster knows the device: it was registered, has connected, or has queued commands. */
-export function isKnownDevice({ registered, state, node, kept }: DeviceInfo): boolean {
-  return registered || state !== 'unknown' || node !== undefined || kept !== undefined;
+export function isKnownDevice({ registered, state, node, kept: queuedCommands }: DeviceInfo): boolean {
+  return registered || state !== 'unknown' || node !== undefined || queuedCommands !== undefined;
 }
 
 /**

@@ -6,7 +6,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { CommandModel, ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';
-import type { Changes } from '../../data/addresses.js';
+import type { PostEndpoints } from '../../data/addresses.js';
 import { toVisible } from '../../data/format.js';
 import type { FormValues } from '../../ui/forms.js';
 import { ModelField } from './model-field.js';
@@ -59,7 +59,7 @@ export function readCommand(
   values: FormValues,
   name: string,
   command: CommandModel | undefined,
-): Omit<Changes['devices/command']['input'], 'device'> {
+): Omit<PostEndpoints['devices/command']['input'], 'device'> {
   const model = command?.input ?? anyValueModel;
   const input = readModelField(values, 'input', 'Input', model) ?? (model.type === 'object' ? {} : undefined);
   const { keep = '', wait } = values;

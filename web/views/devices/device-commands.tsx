@@ -40,7 +40,11 @@ function QueuedCommand({
  * The Commands card on a device's page. It lists the commands that the product's model declares, each with a form to
  * send it, and the commands that are queued until the device connects.
  */
-export function Commands({ info: { device, kept = [] }, product, mayChange }: DeviceProps): VNode | null {
+export function Commands({
+  info: { device, kept: queuedCommands = [] },
+  product,
+  mayChange,
+}: DeviceProps): VNode | null {
   const [resultMessage, setResultMessage] = useState('');
   const commands = product?.commands;
   const send = async (command: ReturnType<typeof readCommand>): Promise<void> => {
@@ -49,7 +53,7 @@ export function Commands({ info: { device, kept = [] }, product, mayChange }: De
     setResultMessage(resultToText(result, command.name, findOwn(commands, command.name)));
   };
   const confirmation = `The command goes to ${device}.`;
-  if (!mayChange && kept.length === 0) return null;
+  if (!mayChange && queuedCommands.length === 0) return null;
   const tools = mayChange && commands === undefined && (
     <Action
       label="Send a command"
@@ -66,7 +70,7 @@ export function Commands({ info: { device, kept = [] }, product, mayChange }: De
       tools={tools}
     >
       <Notice tone="good" text={resultMessage} />
-      {kept.map((one) => (
+      {queuedCommands.map((one) => (
         <QueuedCommand
           key={one.id}
           device={device}

@@ -9,7 +9,7 @@ import { useApi } from '../../data/api.js';
 import { Card, NextStep, Notice, Show } from '../../ui/basics.js';
 import { useWork } from '../../ui/forms.js';
 import { findLogin, hasJsonTopic, hostOf, type Listener, type Sender, toConnectLine } from './connect-line.js';
-import { freshPassword } from './entry-dialogs.js';
+import { freshPasswords } from './entry-dialogs.js';
 import { sampleReport } from './model-values.js';
 import { Labelled } from './parts.js';
 
@@ -37,17 +37,22 @@ export function Connect(props: ConnectProps): VNode {
  * Lets the user choose a listener, and shows the command for it. Listeners at which the device can already log in come
  * first, and among them those of the page's node.
  */
-function ConnectCommand({ info, product, session, fleet }: ConnectProps & { fleet: FleetListeners }): VNode {
-  const [selectedName, choose] = useState('');
+function ConnectCommand({
+  info,
+  product,
+  session,
+  fleet: clusterListeners,
+}: ConnectProps & { fleet: FleetListeners }): VNode {
+  const [selectedName, setSelectedName] = useState('');
   const [nowMs] = useState(Date.now);
   const { device, secretNames = [] } = info;
   const sender: Sender = {
     device,
-    userPrefix: fleet.userPrefix,
+    userPrefix: clusterListeners.userPrefix,
     hasPassword: secretNames.includes('password'),
     hasToken: secretNames.includes('accessToken'),
     // Known only if the user has just set it on this page.
-    password: freshPassword.get(device),
+    password: freshPasswords.get(device),
     report: sampleReport(product, nowMs),
   };
   const hostFor = (listener: Listener): string => hostOf(listener, { node: session.node, host: location.hostname });
@@ -58,11 +63,11 @@ function ConnectCommand({ info, product, session, fleet }: ConnectProps & { flee
   const ranks = { none: 0, device: sender.hasPassword ? 0 : 2, token: sender.hasToken ? 0 : 2, other: 4 };
   const rank = (listener: Listener): number =>
     ranks[findLogin(listener, sender) ?? 'other'] + Number(listener.node !== session.node);
-  const usable = fleet.listeners
+  const usable = clusterListeners.listeners
     .filter((one) => one.protocols.includes('json') && findLogin(one, sender) !== undefined)
     .toSorted((one, other) => rank(one) - rank(other));
   const listener = usable.find((one) => nameOf(one) === selectedName) ?? usable[0];
-  if (listener === undefined) return <NextStep text={explainNoListener(fleet)} />;
+  if (listener === undefined) return <NextStep text={explainNoListener(clusterListeners)} />;
   if (!hasJsonTopic(device)) {
     return (
       <NextStep text="No MQTT topic can name this device: its product and its id each need 1 to 64 characters without /, + and #." />
@@ -76,7 +81,7 @@ function ConnectCommand({ info, product, session, fleet }: ConnectProps & { flee
             <select
               {...controlProps}
               value={nameOf(listener)}
-              onInput={({ currentTarget }) => choose(currentTarget.value)}
+              onInput={({ currentTarget }) => setSelectedName(currentTarget.value)}
             >
               {usable.map((one) => (
                 <option key={nameOf(one)}>{nameOf(one)}</option>
@@ -98,11 +103,15 @@ function ConnectCommand({ info, product, session, fleet }: ConnectProps & { flee
  * Explains why there is no listener that the device can use. `userPrefix` is empty unless the user belongs to a tenant,
  * a customer who shares the cluster and cannot configure its nodes.
  */
-function explainNoListener({ listeners, missing, userPrefix }: FleetListeners): string {
-  if (missing.length > 0) {
-    return `No address is known, because these nodes do not respond or are of an earlier release: ${missing.join(', ')}.`;
+function explainNoListener({
+  listeners,
+  missing: nodesWithoutResponse,
+  userPrefix: tenantUserPrefix,
+}: FleetListeners): string {
+  if (nodesWithoutResponse.length > 0) {
+    return `No address is known, because these nodes do not respond or are of an earlier release: ${nodesWithoutResponse.join(', ')}.`;
   }
-  if (userPrefix !== '') return 'No MQTT listener lets your devices log in. Ask the operator of the cluster.';
+  if (tenantUserPrefix !== '') return 'No MQTT listener lets your devices log in. Ask the operator of the cluster.';
   if (listeners.length === 0) return 'No node accepts devices by MQTT. Start one with --mqtt HOST:PORT.';
   const protocols = [...new Set(listeners.flatMap((one) => one.protocols))].join(', ');
   return `The MQTT listeners speak only ${protocols}, which has its own topics.`;

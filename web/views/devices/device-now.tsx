@@ -5,7 +5,7 @@ import { findReasonText } from '../../../src/features/rules/api/alarm-value.js';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
 import { timeToText } from '../../data/format.js';
 import { Badge, Text } from '../../ui/basics.js';
-import { listAlarmed, putFirst } from '../history/chart-marks.js';
+import { listAlarmedProperties, putFirst } from '../history/chart-marks.js';
 import { describeProperty } from '../history/history-series.js';
 import { findOwn, valueToText } from './model-values.js';
 
@@ -24,7 +24,7 @@ export function DeviceNow({
   alarms: readonly Alarm[];
   properties: Readonly<Record<string, unknown>> | undefined;
 }): VNode {
-  const alarmedProperties = listAlarmed(alarms);
+  const alarmedProperties = listAlarmedProperties(alarms);
   // Flattens nested properties into their scalar values, in the order of the product's model.
   const values = Object.keys({ ...product?.properties, ...properties })
     .flatMap((name) => Array.from(leavesOf(keyToPath(name), findOwn(properties, name))))

@@ -8,7 +8,7 @@ export type DeviceScope = readonly string[] | undefined;
  * Whether the scope includes a device by its name alone. Labels are ignored, because a new device has none yet. Pass
  * `product/*` to check a whole product.
  */
-export function hasName(scope: DeviceScope, name: string): boolean {
+export function includesDeviceName(scope: DeviceScope, name: string): boolean {
   const covers = (one: string): boolean =>
     one === '*' || one === name || (one.endsWith('/*') && name.startsWith(one.slice(0, -1)));
   return scope?.some(covers) ?? true;
@@ -21,6 +21,6 @@ export function mayAddDevices(scope: DeviceScope): boolean {
 
 /** Throws unless the scope includes the device by name, or might include it by a label. A new device has no labels. */
 export function checkInScope(scope: DeviceScope, name: string, isNew: boolean): void {
-  if (hasName(scope, name) || (!isNew && scope?.some((one) => /^[^/=]+=/.test(one)) === true)) return;
+  if (includesDeviceName(scope, name) || (!isNew && scope?.some((one) => /^[^/=]+=/.test(one)) === true)) return;
   throw new Error(`Your account may use only the devices ${scope?.join(', ')}.`);
 }

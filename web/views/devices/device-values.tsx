@@ -33,23 +33,23 @@ interface LatestValues {
  * those of the device itself (`ownDesired`) can be removed here.
  */
 export function Values({
-  info: { device, wanted },
+  info: { device, wanted: desired },
   product,
   mayChange,
   values,
 }: DeviceProps & { values: Loaded<LatestValues> }): VNode {
-  const ownDesired = useApi(wanted && address('devices/wanted', { target: device }), 5000).data;
+  const ownDesired = useApi(desired && address('devices/wanted', { target: device }), 5000).data;
   const hasOwnDesiredValue = (name: string): boolean => findOwn(ownDesired?.[0]?.values, name) !== undefined;
   const modelOf = (name: string): ValueModel | undefined => findOwn(product?.properties, name);
   const hasWritableProperty = Object.values(product?.properties ?? {}).some(({ write }) => write === true);
   const tools = (
     <>
-      {wanted && <DesiredBadge of={wanted.state} />}
+      {desired && <DesiredBadge of={desired.state} />}
       {mayChange && product?.properties === undefined && <SetAnyValue device={device} />}
     </>
   );
   const toDesired = (name: string): VNode | undefined => {
-    const value = findOwn(wanted?.values, name);
+    const value = findOwn(desired?.values, name);
     if (value === undefined) return undefined;
     return (
       <>
@@ -62,7 +62,7 @@ export function Values({
   };
   return (
     <Card title="Properties" tools={tools}>
-      <Notice text={wanted?.why && `The desired values were refused: ${wanted.why}`} />
+      <Notice text={desired?.why && `The desired values were refused: ${desired.why}`} />
       <Show of={values}>
         {({ properties, timesMs }) => (
           <Table
@@ -70,7 +70,7 @@ export function Values({
             rows={[
               ...new Set([
                 ...Object.keys(product?.properties ?? {}),
-                ...Object.keys({ ...properties, ...wanted?.values }).toSorted(),
+                ...Object.keys({ ...properties, ...desired?.values }).toSorted(),
               ]),
             ]}
             keyOf={(name) => name}
@@ -78,18 +78,18 @@ export function Values({
             columns={[
               ['Property', (name) => <Titled name={name} model={modelOf(name)} />],
               ['Reported', (name) => toValue(findOwn(properties, name), modelOf(name))],
-              (hasWritableProperty || wanted !== undefined) && ['Desired', toDesired],
+              (hasWritableProperty || desired !== undefined) && ['Desired', toDesired],
               ['Reported at', (name) => findOwn(timesMs, name) && timeToText(timesMs[name]), 'wide'],
               mayChange &&
-                (hasWritableProperty || wanted !== undefined) && [
+                (hasWritableProperty || desired !== undefined) && [
                   'Actions',
                   (name) => (
-                    <RowTools
+                    <PropertyButtons
                       device={device}
                       name={name}
                       model={modelOf(name)}
-                      isWanted={hasOwnDesiredValue(name)}
-                      initial={findOwn(wanted?.values, name) ?? findOwn(properties, name)}
+                      hasOwnDesiredValue={hasOwnDesiredValue(name)}
+                      initial={findOwn(desired?.values, name) ?? findOwn(properties, name)}
                     />
                   ),
                   'right',
@@ -131,23 +131,23 @@ function toValue(value: unknown, model: ValueModel | undefined): VNode | undefin
 }
 
 /** The buttons that set one property, and that remove the device's own desired value for it by sending `null`. */
-function RowTools({
+function PropertyButtons({
   device,
   name,
   model,
-  isWanted,
+  hasOwnDesiredValue,
   initial,
 }: {
   device: string;
   name: string;
   model: ValueModel | undefined;
-  isWanted: boolean;
+  hasOwnDesiredValue: boolean;
   initial: unknown;
 }): VNode {
   const title = titleOf(name, model);
   return (
     <>
-      {isWanted && (
+      {hasOwnDesiredValue && (
         <DialogButton label="Stop wanting" name={title}>
           {(close) => (
             <Dialog

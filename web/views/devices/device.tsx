@@ -21,7 +21,7 @@ import { Commands } from './device-commands.js';
 import { Connect } from './device-connect.js';
 import { type DeviceProps, Values } from './device-values.js';
 import { settingToText } from './entry-changes.js';
-import { EditDialog, freshPassword, SecretDialog } from './entry-dialogs.js';
+import { EditDialog, freshPasswords, SecretDialog } from './entry-dialogs.js';
 import { findOwn, titleOf, valueWithUnit } from './model-values.js';
 import { Chips, DetailList, DialogButton, StateBadge, CheckboxField } from './parts.js';
 
@@ -49,8 +49,8 @@ export function Device({
   const values = useApi(loaded.data && address('devices/read', { device }), 2000);
   const active = useApi(loaded.data && canRead(session, 'alarms') ? address('alarms', { device }) : undefined, 5000);
   const alarms = active.data?.alarms.toSorted(compareUrgency) ?? [];
-  // `freshPassword` holds a password that the user has just set, for the Connect card. Forget it when the page closes.
-  useEffect(() => () => freshPassword.clear(), []);
+  // `freshPasswords` holds a password that the user has just set, for the Connect card. Forget it when the page closes.
+  useEffect(() => () => freshPasswords.clear(), []);
   return (
     <>
       <a href={linkToList()}>← All devices</a>
@@ -59,7 +59,7 @@ export function Device({
           const isKnown = isKnownDevice(info);
           const mayChange = isKnown && session.manage.includes('devices');
           // For a device that has never connected or has a new password, the Connect card goes near the top.
-          const isNew = info.node === undefined || freshPassword.has(device);
+          const isNew = info.node === undefined || freshPasswords.has(device);
           const connect = <Connect key="connect" info={info} product={product} session={session} />;
           return [
             <Head key="head" alarmCount={alarms.length} info={info} product={product} mayChange={mayChange} />,

@@ -17,7 +17,7 @@ import { mayAddDevices } from './device-scope.js';
 import { Device } from './device.js';
 import { AddDialog } from './entry-dialogs.js';
 import { ExportDialog, type ListFilter } from './export-dialog.js';
-import { ColumnsDialog, findProperties, listRequestedProperties, listColumns } from './list-columns.js';
+import { ColumnsDialog, findPropertyColumns, listRequestedProperties, listColumns } from './list-columns.js';
 import { DialogButton, StateFigures } from './parts.js';
 import { SelectionBar } from './selection.js';
 
@@ -71,19 +71,19 @@ function List(props: ListProps): VNode {
   );
   const { data: counts, error } = useApi(address('devices/count', { product, label }), 10_000);
   // True if there are no devices at all: the first page is empty although no filter is set.
-  const isUnused = page.data?.devices.length === 0 && Object.values(filter).join('') + parameter('after') === '';
+  const hasNoDevices = page.data?.devices.length === 0 && Object.values(filter).join('') + parameter('after') === '';
   const listedProducts = page.data?.devices.map(({ device }) => nameToRef(device).product) ?? [];
   const choices = [...new Set(['', product, ...products.map(({ name }) => name), ...listedProducts])].toSorted();
   return (
     <>
       <Notice text={error === page.error ? '' : error} />
-      {!isUnused && <StateFigures of={counts} />}
+      {!hasNoDevices && <StateFigures of={counts} />}
       <Card
         title="Devices"
-        note={isUnused ? undefined : 'Sorted by name.'}
+        note={hasNoDevices ? undefined : 'Sorted by name.'}
         tools={page.data && <Tools {...props} page={page.data} />}
       >
-        {!isUnused && (
+        {!hasNoDevices && (
           <Filter
             fields={[
               { name: 'search', label: 'Name contains' },
@@ -99,7 +99,7 @@ function List(props: ListProps): VNode {
             ]}
           />
         )}
-        <Rows key={JSON.stringify(filter)} {...props} page={page} isUnused={isUnused} />
+        <Rows key={JSON.stringify(filter)} {...props} page={page} hasNoDevices={hasNoDevices} />
       </Card>
     </>
   );
@@ -110,7 +110,7 @@ function List(props: ListProps): VNode {
  * it may add any.
  */
 function Tools({ session, products, filter, page: { devices, scope } }: ListProps & { page: DeviceTablePage }): VNode {
-  const properties = findProperties(devices, products);
+  const properties = findPropertyColumns(devices, products);
   const addDialogProps = { products: products.map(({ name }) => name), product: filter.product, scope };
   const mayAdd = session.manage.includes('devices') && mayAddDevices(scope);
   return (
@@ -129,7 +129,7 @@ function Tools({ session, products, filter, page: { devices, scope } }: ListProp
           <DialogButton label="Add a device" isPrimary>
             {(close) => <AddDialog {...addDialogProps} onClose={close} />}
           </DialogButton>
-          {parameter('new') !== '' && <AddDialog {...addDialogProps} onClose={endAdding} />}
+          {parameter('new') !== '' && <AddDialog {...addDialogProps} onClose={closeAddDialog} />}
         </>
       )}
     </>
@@ -140,7 +140,7 @@ function Tools({ session, products, filter, page: { devices, scope } }: ListProp
  * The URL parameter `new` opens the dialog that adds a device, so closing the dialog removes it. If a device was added,
  * the URL already points to its page.
  */
-function endAdding(): void {
+function closeAddDialog(): void {
   if (parameter('new') !== '') location.replace(linkWith({ new: '' }));
 }
 
@@ -153,9 +153,9 @@ function Rows({
   products,
   filter,
   page,
-  isUnused,
-}: ListProps & { page: Loaded<DeviceTablePage>; isUnused: boolean }): VNode {
-  const [selected, select] = useState<ReadonlySet<string>>(new Set());
+  hasNoDevices,
+}: ListProps & { page: Loaded<DeviceTablePage>; hasNoDevices: boolean }): VNode {
+  const [selected, setSelected] = useState<ReadonlySet<string>>(new Set());
   const alarms = useActiveAlarms(session);
   const hasMore = page.data?.next !== undefined || parameter('after') !== '';
   return (
@@ -163,7 +163,7 @@ function Rows({
       {(selected.size > 0 || (page.data?.devices.length ?? 0) > 0) && (
         <SelectionBar
           selected={selected}
-          select={select}
+          select={setSelected}
           filter={filter}
           hasMore={hasMore}
           products={products}
@@ -172,7 +172,7 @@ function Rows({
       )}
       <Show of={page}>
         {({ devices, next, scope }) =>
-          isUnused ? (
+          hasNoDevices ? (
             <FirstStep
               session={session}
               hasProducts={products.length > 0}
@@ -184,7 +184,7 @@ function Rows({
                 name="Devices"
                 rows={devices}
                 keyOf={({ device }) => device}
-                selection={{ keys: selected, onChange: select }}
+                selection={{ keys: selected, onChange: setSelected }}
                 empty="No device matches."
                 columns={listColumns(devices, products, alarms)}
               />

@@ -31,18 +31,18 @@ export function readSetting(text: string): unknown {
 
 /**
  * Returns the pairs that changed, in the format of `devices/put`, where an empty value removes a name. Sending only the
- * changes preserves concurrent edits by others. Throws if a name is missing or repeated, or if a value is empty. `what`
+ * changes preserves concurrent edits by others. Throws if a name is missing or repeated, or if a value is empty. `noun`
  * is the noun for those errors, `label` or `setting`.
  */
-export function findChanges(what: string, before: readonly Pair[], typed: readonly Pair[]): readonly Pair[] {
+export function findChanges(noun: string, before: readonly Pair[], typed: readonly Pair[]): readonly Pair[] {
   const [old, current] = [new Map(before), new Map<string, string>()];
   for (const [typedName, text] of typed) {
     // Names are trimmed, except for an existing one, which may have been stored with spaces.
     const name = old.has(typedName) ? typedName : typedName.trim();
     if (name === '' && text === '') continue;
-    if (name === '' && !old.has(name)) throw new Error(`A ${what} has no name.`);
-    if (current.has(name)) throw new Error(`The ${what} ${name} is there twice.`);
-    if (text === '') throw new Error(`The ${what} ${name} has no value. Give it one, or remove it.`);
+    if (name === '' && !old.has(name)) throw new Error(`A ${noun} has no name.`);
+    if (current.has(name)) throw new Error(`The ${noun} ${name} is there twice.`);
+    if (text === '') throw new Error(`The ${noun} ${name} has no value. Give it one, or remove it.`);
     current.set(name, text);
   }
   return [...new Set([...old.keys(), ...current.keys()])]

@@ -25,7 +25,7 @@ import { SelectField, Labelled, AutocompleteField } from './parts.js';
  * Passwords that were just set, by device. The connect command shows the password until the user leaves the device's
  * page.
  */
-export const freshPassword = new Map<string, string>();
+export const freshPasswords = new Map<string, string>();
 
 /** Dialog that adds one device and then navigates to its page. */
 export function AddDialog({
@@ -44,14 +44,14 @@ export function AddDialog({
     const device = refToName({ product: chosen.trim(), id: id.trim() });
     checkInScope(scope, device, true);
     const entry = {
-      labels: Object.fromEntries(findChanges('label', [], withName(labels, 'name', displayName))),
+      labels: Object.fromEntries(findChanges('label', [], withDisplayName(labels, 'name', displayName))),
       ...(secret !== '' && { secrets: { password: secret } }),
     };
     if ((await get(address('devices/get', { device }))).registered) {
       throw new Error(`The device ${device} exists already.`);
     }
     await post('devices/put', { device, entry });
-    if (secret !== '') freshPassword.set(device, secret);
+    if (secret !== '') freshPasswords.set(device, secret);
     location.hash = linkTo('devices', { device });
   };
   return (
@@ -60,7 +60,7 @@ export function AddDialog({
         name="product"
         label="Product"
         initial={product || (products.length === 1 ? (products[0] ?? '') : '')}
-        offers={products}
+        suggestions={products}
         isRequired
       />
       <AutocompleteField
@@ -68,7 +68,7 @@ export function AddDialog({
         label="Id"
         hint="Such as its serial number. It cannot be changed later."
         initial=""
-        offers={[]}
+        suggestions={[]}
         isRequired
       />
       <NameField initial="" />
@@ -89,7 +89,7 @@ function NameField({ initial }: { initial: string }): VNode {
       label="Display name"
       hint="Optional. Lists and alarms show it."
       initial={initial}
-      offers={[]}
+      suggestions={[]}
     />
   );
 }
@@ -98,8 +98,8 @@ function NameField({ initial }: { initial: string }): VNode {
  * Appends the display name to the labels. A device has no field for it, so it is stored as a label, under the name
  * given in `label`.
  */
-function withName(labels: readonly Pair[], label: string, displayName: string): readonly Pair[] {
-  return displayName.trim() === '' ? labels : [...labels, [label, displayName.trim()]];
+function withDisplayName(labels: readonly Pair[], displayNameLabel: string, displayName: string): readonly Pair[] {
+  return displayName.trim() === '' ? labels : [...labels, [displayNameLabel, displayName.trim()]];
 }
 
 /** Dialog that edits the display name, labels, settings and parent of a device. It sends only the changes. */
@@ -122,7 +122,7 @@ export function EditDialog({
   const [settings, setSettings] = useState<readonly Pair[]>(oldSettings);
   const save = async (formValues: FormValues): Promise<unknown> => {
     const { parent = '', displayName = '' } = formValues;
-    const allLabels = withName(labels, toNameLabel(info.labels), displayName);
+    const allLabels = withDisplayName(labels, toNameLabel(info.labels), displayName);
     const changedTypedSettings = typedSettings.flatMap(({ name, model, value }) => {
       const newValue = readModelField(formValues, toFieldKey('setting', name), name, model);
       // An empty string removes the setting.
@@ -161,7 +161,7 @@ export function EditDialog({
         label="Parent"
         hint="Optional. The device that it sits behind, as product/id."
         initial={oldParent}
-        offers={[]}
+        suggestions={[]}
       />
     </Dialog>
   );
@@ -205,7 +205,7 @@ export function SecretDialog({
     if (overlap !== '' && secretNames.includes(name)) {
       await post('devices/rotate', { device, name, secret, overlapMs: Number(overlap) });
     } else await changeDevice(device, { secrets: { [name]: secret } });
-    if (name === 'password') freshPassword.set(device, secret);
+    if (name === 'password') freshPasswords.set(device, secret);
   };
   return (
     <Dialog
@@ -220,7 +220,7 @@ export function SecretDialog({
         label="Name"
         hint="password for MQTT and HTTP, accessToken for devices of ThingsBoard."
         initial="password"
-        offers={[...new Set(['password', 'accessToken', ...secretNames])]}
+        suggestions={[...new Set(['password', 'accessToken', ...secretNames])]}
         isRequired
       />
       {secretNames.length > 0 && <SelectField name="overlap" label="The old secret" choices={overlapChoices} />}

@@ -149,9 +149,9 @@ function rank({ result }: DryRunRow): number {
 }
 
 function PreviewRows({ preview, products }: { preview: Preview; products: readonly string[] }): VNode {
-  const { columns, rows, trials } = preview;
+  const { columns, rows, trials: dryRunRows } = preview;
   const count = (expected: DryRunRow['result']): string =>
-    numberToText(trials.filter(({ result }) => result === expected).length);
+    numberToText(dryRunRows.filter(({ result }) => result === expected).length);
   const untriedRowsText =
     rows.length > dryRunRowsMax
       ? ` ${countToText(rows.length - dryRunRowsMax, 'further row')} can be read, and are not compared with the cluster.`
@@ -177,18 +177,20 @@ function PreviewRows({ preview, products }: { preview: Preview; products: readon
       )}
       <Table
         name="Preview"
-        rows={trials.slice(0, previewRowsMax)}
+        rows={dryRunRows.slice(0, previewRowsMax)}
         empty="The file has no rows."
         columns={[
           ['Line', ({ line }) => line, 'right'],
           ['Will', ({ result }) => <span class={`badge ${badges[result][0]}`}>{badges[result][1]}</span>],
           ['Device', ({ device }) => device],
-          ['Labels', ({ entry }) => <Chips of={Object.entries(entry?.labels ?? {})} most={3} />],
+          ['Labels', ({ entry }) => <Chips of={Object.entries(entry?.labels ?? {})} shownMax={3} />],
           ['Secrets', ({ entry }) => Object.keys(entry?.secrets ?? {}).join(', ')],
           ['Note', ({ note }) => note, 'wide'],
         ]}
       />
-      {trials.length > previewRowsMax && <p class="muted">The first {previewRowsMax} are shown, refused rows first.</p>}
+      {dryRunRows.length > previewRowsMax && (
+        <p class="muted">The first {previewRowsMax} are shown, refused rows first.</p>
+      )}
     </>
   );
 }

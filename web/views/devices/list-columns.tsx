@@ -37,17 +37,17 @@ export function listRequestedProperties(products: readonly ProductModel[], produ
 }
 
 /** The properties that can be shown as columns when all rows belong to one product. */
-export interface Properties {
+export interface PropertyColumns {
   readonly product: ProductModel | undefined;
   readonly all: readonly string[];
   readonly shown: readonly string[];
 }
 
 /** Returns the available and shown property columns, or `undefined` unless all rows belong to one product. */
-export function findProperties(
+export function findPropertyColumns(
   rows: readonly DeviceTableRow[],
   products: readonly ProductModel[],
-): Properties | undefined {
+): PropertyColumns | undefined {
   const [name, secondProduct] = new Set(rows.map(({ device }) => nameToRef(device).product));
   if (name === undefined || secondProduct !== undefined) return undefined;
   const product = products.find((one) => one.name === name);
@@ -66,7 +66,7 @@ export function listColumns(
   products: readonly ProductModel[],
   alarms: Loaded<AlarmPage>,
 ): readonly (Column<DeviceTableRow> | false)[] {
-  const properties = findProperties(rows, products);
+  const properties = findPropertyColumns(rows, products);
   const values = properties?.shown.map((name): Column<DeviceTableRow> => {
     const model = findOwn(properties.product?.properties, name);
     const read = (row: DeviceTableRow): VNode | undefined => {
@@ -86,20 +86,22 @@ export function listColumns(
     ...(values ?? [['Latest values', (row) => toSummary(row, products)] satisfies Column<DeviceTableRow>]),
     [
       'Last report',
-      ({ reportedMs, fault }) => (fault === undefined ? reportedMs && timeToText(reportedMs) : `Not read: ${fault}`),
+      ({ reportedMs, fault: readError }) =>
+        readError === undefined ? reportedMs && timeToText(reportedMs) : `Not read: ${readError}`,
     ],
     // A desired value is one that the cluster writes to the device until the device reports it.
-    rows.some(({ wanted }) => wanted !== undefined) && [
+    rows.some(({ wanted: desired }) => desired !== undefined) && [
       'Desired',
-      ({ wanted }) => wanted && <DesiredBadge of={wanted.state} />,
+      ({ wanted: desired }) => desired && <DesiredBadge of={desired.state} />,
     ],
     // When and why the cluster last refused a login or a message of the device.
-    rows.some(({ refused }) => refused !== undefined) && [
+    rows.some(({ refused: lastRefusal }) => lastRefusal !== undefined) && [
       'Refused',
-      ({ refused }) => refused && <Text of={`${timeToText(refused.timeMs)}: ${refused.why}`} max={240} />,
+      ({ refused: lastRefusal }) =>
+        lastRefusal && <Text of={`${timeToText(lastRefusal.timeMs)}: ${lastRefusal.why}`} max={240} />,
       'wide',
     ],
-    ['Labels', ({ labels }) => <Chips of={listOtherLabels(labels)} most={3} />, 'wide'],
+    ['Labels', ({ labels }) => <Chips of={listOtherLabels(labels)} shownMax={3} />, 'wide'],
   ];
 }
 
@@ -167,7 +169,7 @@ export function ColumnsDialog({
   properties: { product, all, shown },
   onClose,
 }: {
-  properties: Properties;
+  properties: PropertyColumns;
   onClose: () => void;
 }): VNode {
   const choose = async (checkedBoxes: FormValues): Promise<void> => {

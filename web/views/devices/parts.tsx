@@ -95,14 +95,14 @@ export function AutocompleteField({
   label,
   hint,
   initial,
-  offers,
+  suggestions,
   isRequired = false,
 }: {
   name: string;
   label: string;
   hint?: string;
   initial: string;
-  offers: readonly string[];
+  suggestions: readonly string[];
   isRequired?: boolean;
 }): VNode {
   return (
@@ -119,7 +119,7 @@ export function AutocompleteField({
             spellcheck={false}
           />
           <datalist id={`${controlProps.id}-list`}>
-            {offers.map((one) => (
+            {suggestions.map((one) => (
               <option key={one} value={one} />
             ))}
           </datalist>
@@ -193,23 +193,23 @@ export function DesiredBadge({ of }: { of: keyof typeof desiredBadges }): VNode 
 /** Shows labels or settings as `name=value` chips. */
 export function Chips({
   of,
-  most = 100,
+  shownMax = 100,
   linkOf,
 }: {
   of: readonly (readonly [string, string])[];
-  most?: number;
+  shownMax?: number;
   linkOf?: (name: string, text: string) => string;
 }): VNode {
   if (of.length === 0) return <span class="muted">–</span>;
   return (
     <span class="device-chips">
-      {of.slice(0, most).map(([name, text]) => (
+      {of.slice(0, shownMax).map(([name, text]) => (
         <span key={name}>
           <Text of={name} max={40} />=
           {linkOf === undefined ? <Text of={text} max={60} /> : <Link of={text} href={linkOf(name, text)} />}
         </span>
       ))}
-      {of.length > most && <small class="muted">and {of.length - most} more</small>}
+      {of.length > shownMax && <small class="muted">and {of.length - shownMax} more</small>}
     </span>
   );
 }

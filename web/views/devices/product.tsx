@@ -11,13 +11,13 @@ import { Action, Dialog } from '../../ui/forms.js';
 import { Table } from '../../ui/table.js';
 import { useActiveAlarms } from '../alarms/alarm-info.js';
 import { AnyValueFields, findWritable, hasChoice, readAnyValue } from './command-fields.js';
-import { hasName } from './device-scope.js';
+import { includesDeviceName } from './device-scope.js';
 import { listRequestedProperties, listColumns } from './list-columns.js';
 import { findOwn, limitsToText, titleOf, unitOf, valueWithUnit } from './model-values.js';
 import { DetailList, DialogButton, StateFigures, Titled } from './parts.js';
 
 const shownDevices = 5;
-const ifUnknown = { accept: 'is accepted', register: 'is added', refuse: 'is refused' };
+const unknownDeviceTexts = { accept: 'is accepted', register: 'is added', refuse: 'is refused' };
 
 /**
  * The console page of one product, which is a kind of device such as `boiler`. It shows the first few devices, and the
@@ -42,7 +42,8 @@ export function Product({
   const target = refToName({ product: name, id: '*' });
   // An account may be limited to some devices (`scope`). Changing the whole product requires access to all of its
   // devices.
-  const mayChange = session.manage.includes('devices') && page.data !== undefined && hasName(page.data.scope, target);
+  const mayChange =
+    session.manage.includes('devices') && page.data !== undefined && includesDeviceName(page.data.scope, target);
   const add = mayChange ? { label: 'Add a device', href: linkTo('devices', { product: name, new: 1 }) } : undefined;
   const tools = page.data !== undefined && page.data.devices.length > 0 && (
     <>
@@ -81,7 +82,7 @@ export function Product({
         </Show>
       </Card>
       <Properties product={product} target={target} mayChange={mayChange} />
-      <Messages product={product} />
+      <CommandsAndEvents product={product} />
       {product.settings !== undefined && <Settings of={product.settings} />}
     </>
   );
@@ -103,7 +104,7 @@ function Settings({ of }: { of: Readonly<Record<string, ValueModel>> }): VNode {
   );
 }
 
-function Messages({ product: { commands = {}, events = {} } }: { product: ProductModel }): VNode {
+function CommandsAndEvents({ product: { commands = {}, events = {} } }: { product: ProductModel }): VNode {
   return (
     <div class="columns">
       <Card title="Commands">
@@ -165,7 +166,7 @@ function Head({ product, session }: { product: ProductModel; session: SessionInf
         of={[
           ['Name', name],
           ['A message with a wrong value', ifInvalid === 'refuse' ? 'is refused' : 'passes, and is counted'],
-          ['A device that nobody has added', product.ifUnknown && ifUnknown[product.ifUnknown]],
+          ['A device that nobody has added', product.ifUnknown && unknownDeviceTexts[product.ifUnknown]],
           ['Online after a message for', onlineForMs && durationToText(onlineForMs)],
           ['Silent after', silentAfterMs && durationToText(silentAfterMs)],
         ]}

@@ -169,13 +169,13 @@ const entryActions: readonly BulkAction[] = [
     result: 'changed',
     fields: (
       <>
-        <AutocompleteField name="name" label="Name of the label" initial="" offers={[]} isRequired />
+        <AutocompleteField name="name" label="Name of the label" initial="" suggestions={[]} isRequired />
         <AutocompleteField
           name="value"
           label="Value"
           hint="Leave it empty to remove the label."
           initial=""
-          offers={[]}
+          suggestions={[]}
         />
       </>
     ),

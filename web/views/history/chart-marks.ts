@@ -25,27 +25,27 @@ const accumulatingAggregates: ReadonlySet<HistoryAggregate> = new Set([
 
 /**
  * Parses the gaps out of the notes of a history query result. The notes are plain sentences, and nodes of all releases
- * write a gap as `from TIME to TIME REASON`. `unlisted` is the number of older gaps that the notes only count, and
+ * write a gap as `from TIME to TIME REASON`. `unlistedGapCount` is the number of older gaps that the notes only count, and
  * `others` has the remaining notes.
  */
 export function splitNotes(notes: readonly string[] = []): {
   readonly gaps: readonly Gap[];
-  readonly unlisted: number;
+  readonly unlistedGapCount: number;
   readonly others: readonly string[];
 } {
-  const found = { gaps: new Array<Gap>(), unlisted: 0, others: new Array<string>() };
+  const found = { gaps: new Array<Gap>(), unlistedGapCount: 0, others: new Array<string>() };
   for (const note of notes) {
     const [, from = '', to = '', why] = /^from (\S+Z) to (\S+Z) (.+)/.exec(note) ?? [];
     const more = /^the range has (\d+) more such gaps$/.exec(note)?.[1];
     if (why !== undefined) found.gaps.push({ fromMs: Date.parse(from), toMs: Date.parse(to), why });
     else if (more === undefined) found.others.push(note);
-    else found.unlisted += Number(more);
+    else found.unlistedGapCount += Number(more);
   }
   return found;
 }
 
 /** Returns the properties that raised these alarms, in the order of the alarms and without duplicates. */
-export function listAlarmed(alarms: readonly Pick<Alarm, 'readings'>[]): readonly string[] {
+export function listAlarmedProperties(alarms: readonly Pick<Alarm, 'readings'>[]): readonly string[] {
   return [...new Set(alarms.flatMap(({ readings = [] }) => readings.flatMap(({ property }) => property ?? [])))];
 }
 

@@ -77,17 +77,21 @@ function ExportDialog({ shown, products, onClose }: ExportProps & { onClose: () 
  * Yields the raw readings of the charts' request in batches. Readings normally come from the history, the dedicated
  * store of readings. For some devices and time ranges, only an event stream has recorded them. Those are read first.
  */
-async function* readPoints({ wish, recorded, streamed }: ShownHistory): AsyncGenerator<readonly HistoryPoint[]> {
-  const { from, to, properties } = wish;
-  for (const part of streamed) {
-    const { points } = await get(address('devices/history', part));
-    yield points.map((report) => reportToPoint(part.device, report, properties));
+async function* readPoints({
+  wish: request,
+  recorded: devicesInHistory,
+  streamed: streamRanges,
+}: ShownHistory): AsyncGenerator<readonly HistoryPoint[]> {
+  const { from, to, properties } = request;
+  for (const range of streamRanges) {
+    const { points } = await get(address('devices/history', range));
+    yield points.map((report) => reportToPoint(range.device, report, properties));
   }
   // The empty cursor requests the first page, and `undefined` means that there is no further page.
-  let after = recorded.length === 0 ? undefined : '';
+  let after = devicesInHistory.length === 0 ? undefined : '';
   while (after !== undefined) {
     const page = await get(
-      address('readings', { device: recorded, property: properties, from, to, after, limit: 5000 }),
+      address('readings', { device: devicesInHistory, property: properties, from, to, after, limit: 5000 }),
     );
     yield page.items;
     after = page.next;

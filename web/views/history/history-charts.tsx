@@ -10,7 +10,7 @@ import { linkWith, parameter } from '../../data/routing.js';
 import { useLoad } from '../../data/use-load.js';
 import { NextStep, Notice, Show, Text } from '../../ui/basics.js';
 import { LinesChart } from '../../ui/chart.js';
-import { alarmsToMarks, listAlarmed, putFirst, splitNotes } from './chart-marks.js';
+import { alarmsToMarks, listAlarmedProperties, putFirst, splitNotes } from './chart-marks.js';
 import { ExportHistory } from './export-history.js';
 import { HistoryNotes } from './history-notes.js';
 import { chartsMax, describeProperty, joinNames, seriesToCharts, splitNames } from './history-series.js';
@@ -84,7 +84,7 @@ export function HistoryCharts({
   tools?: ComponentChildren;
   children?: ComponentChildren;
 }): VNode {
-  const request = { ...readHistoryRequest(devices), first: listAlarmed(alarms) };
+  const request = { ...readHistoryRequest(devices), first: listAlarmedProperties(alarms) };
   // A range with a fixed end is never refreshed (0). One that ends now is refreshed every 5 s if it is at most an hour
   // long, and otherwise every minute.
   const refreshMs = request.to !== '' ? 0 : (findLengthMs(request.from) ?? Infinity) <= 3_600_000 ? 5000 : 60_000;
@@ -106,7 +106,7 @@ export function HistoryCharts({
                 )}
               </div>
             </div>
-            <ChartOptions wish={request} shown={history} products={products} />
+            <ChartOptions request={request} shown={history} products={products} />
           </>
         )}
       </section>
@@ -138,15 +138,15 @@ function readHistoryRequest(devices: readonly string[]): HistoryRequest {
 
 /** The selects for aggregate, period and properties. `shown` is the data that was loaded, if any. */
 function ChartOptions({
-  wish,
+  request,
   shown,
   products,
 }: {
-  wish: HistoryRequest;
+  request: HistoryRequest;
   shown: ShownHistory | undefined;
   products: readonly ProductModel[];
 }): VNode {
-  const { properties, devices } = wish;
+  const { properties, devices } = request;
   const titleOf = (property: string): string => {
     // A title comes from the model of a product, so find a device that reports the property.
     const device = shown?.known.find((one) => one.property === property)?.device ?? devices[0] ?? '';
@@ -159,11 +159,11 @@ function ChartOptions({
     <div class="filter">
       <Select
         label="Aggregate"
-        value={wish.aggregate}
+        value={request.aggregate}
         choices={aggregates}
-        take={(aggregate) => navigate({ aggregate })}
+        onSelect={(aggregate) => navigate({ aggregate })}
       />
-      <Select label="Period" value={wish.every} choices={periods} take={(every) => navigate({ every })} />
+      <Select label="Period" value={request.every} choices={periods} onSelect={(every) => navigate({ every })} />
       <Select
         label="Properties"
         value=""
@@ -171,7 +171,7 @@ function ChartOptions({
           ['', properties.length === 0 ? 'All' : 'Add another'],
           ...addableProperties.slice(0, 1000).map((one) => [one, titleOf(one)] as const),
         ]}
-        take={(one) => selectProperties([...properties, one])}
+        onSelect={(one) => selectProperties([...properties, one])}
       />
       {properties.map((one) => (
         <Chip
@@ -197,18 +197,18 @@ export function Select({
   label,
   value,
   choices,
-  take,
+  onSelect,
 }: {
   label: string;
   value: string;
   choices: readonly (readonly [value: string, text: string])[];
-  take: (value: string) => void;
+  onSelect: (value: string) => void;
 }): VNode {
   const id = useId();
   return (
     <div class="field narrow">
       <label for={id}>{label}</label>
-      <select id={id} value={value} onInput={({ currentTarget }) => take(currentTarget.value)}>
+      <select id={id} value={value} onInput={({ currentTarget }) => onSelect(currentTarget.value)}>
         {choices.map(([one, text]) => (
           <option key={one} value={one}>
             {toVisible(text, 60)}
@@ -248,11 +248,20 @@ function Charts({
 }): VNode {
   // `isUnrecorded` means that the reports of these devices are stored nowhere: neither in a history, the dedicated
   // store of readings, nor in an event stream.
-  const { wish, span, every, series, known, notes, hasHistory, isUnrecorded } = shown;
-  const charts = useMemo(() => putFirst(seriesToCharts(series, products, wish), wish.first), [shown, products]);
-  const aggregate = aggregates.find(([name]) => name === wish.aggregate)?.[1];
+  const {
+    wish: request,
+    span,
+    every: period,
+    series,
+    known: availableProperties,
+    notes,
+    hasHistory,
+    isUnrecorded,
+  } = shown;
+  const charts = useMemo(() => putFirst(seriesToCharts(series, products, request), request.first), [shown, products]);
+  const aggregate = aggregates.find(([name]) => name === request.aggregate)?.[1];
   const hasOmittedCharts =
-    known.length > chartsMax && new Set(series.map(({ property }) => property)).size === chartsMax;
+    availableProperties.length > chartsMax && new Set(series.map(({ property }) => property)).size === chartsMax;
   return (
     <>
       <HistoryNotes notes={notes} />
@@ -260,7 +269,7 @@ function Charts({
         tone="info"
         text={
           hasOmittedCharts
-            ? `At most ${chartsMax} of the ${known.length} properties are drawn. Choose others under Properties.`
+            ? `At most ${chartsMax} of the ${availableProperties.length} properties are drawn. Choose others under Properties.`
             : ''
         }
       />
@@ -270,7 +279,7 @@ function Charts({
             <NextStep
               text="No numbers were reported in this range."
               action={
-                wish.from === '30d'
+                request.from === '30d'
                   ? undefined
                   : { label: 'Show the last 30 days', href: linkWith({ from: '30d', to: '', every: '' }) }
               }
@@ -286,12 +295,12 @@ function Charts({
               <LinesChart
                 key={key}
                 title={unit === undefined ? title : `${title} (${unit})`}
-                note={`${aggregate} of each ${every}`}
+                note={`${aggregate} of each ${period}`}
                 unit={unit}
                 data={data}
                 span={span}
                 gaps={splitNotes(notes).gaps}
-                alarms={alarmsToMarks(alarms, property, wish.aggregate)}
+                alarms={alarmsToMarks(alarms, property, request.aggregate)}
                 keyboard={keyboard}
                 onZoom={(selectedSpan) => goToRange(spanToRange(selectedSpan))}
               />

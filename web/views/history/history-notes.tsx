@@ -9,7 +9,7 @@ import { splitNotes } from './chart-marks.js';
  * only if data was lost.
  */
 export function HistoryNotes({ notes }: { notes: readonly string[] | undefined }): VNode {
-  const { gaps, unlisted, others } = splitNotes(notes);
+  const { gaps, unlistedGapCount: unlisted, others } = splitNotes(notes);
   const count = gaps.length + unlisted;
   const hasLoss = gaps.some(({ why }) => why.includes('was lost'));
   return (

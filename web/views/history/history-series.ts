@@ -122,11 +122,11 @@ export function reportsToSeries(
  * Prepends the stream's points that are older than the history's series. The stream has only means, so they become a
  * separate series if the history's series has another aggregate.
  */
-export function addOlderSeries(stored: readonly Series[], streamed: readonly Series[]): readonly Series[] {
-  const all = [...stored];
-  for (const one of streamed) {
-    const at = stored.findIndex(({ device, property }) => device === one.device && property === one.property);
-    const historySeries = stored[at];
+export function addOlderSeries(fromHistory: readonly Series[], fromStream: readonly Series[]): readonly Series[] {
+  const all = [...fromHistory];
+  for (const one of fromStream) {
+    const at = fromHistory.findIndex(({ device, property }) => device === one.device && property === one.property);
+    const historySeries = fromHistory[at];
     const points = one.points.filter(([ms]) => ms < (historySeries?.points[0]?.[0] ?? Infinity));
     if (historySeries?.aggregate === one.aggregate) {
       all[at] = { ...historySeries, points: [...points, ...historySeries.points] };
@@ -162,10 +162,10 @@ export function describeProperty(
 }
 
 /** Returns the unit of an aggregate, given the unit of the readings. */
-export function toUnit(aggregate: HistoryAggregate, measured: string | undefined): string | undefined {
+export function toUnit(aggregate: HistoryAggregate, readingUnit: string | undefined): string | undefined {
   if (aggregate === 'count') return undefined;
   if (aggregate === 'hoursInState') return 'h';
-  return aggregate === 'integral' && measured !== undefined ? `${measured}·h` : measured;
+  return aggregate === 'integral' && readingUnit !== undefined ? `${readingUnit}·h` : readingUnit;
 }
 
 /**
@@ -177,23 +177,23 @@ export function seriesToCharts(
   products: readonly ProductModel[],
   { devices, aggregate }: { readonly devices: readonly string[]; readonly aggregate: HistoryAggregate },
 ): readonly PropertyChart[] {
-  const groups = new Map<string, { title: string; unit: string | undefined; own: Series[] }>();
+  const groups = new Map<string, { title: string; unit: string | undefined; chartSeries: Series[] }>();
   for (const one of series) {
     const { title, unit: measured } = describeProperty(products, one);
     const unit = toUnit(one.aggregate, measured);
     const key = `${one.property}\n${unit ?? ''}`;
-    if (groups.get(key)?.own.push(one) === undefined) groups.set(key, { title, unit, own: [one] });
+    if (groups.get(key)?.chartSeries.push(one) === undefined) groups.set(key, { title, unit, chartSeries: [one] });
   }
   const toLine = ({ device, points, aggregate: seriesAggregate }: Series): Parameters<typeof joinLines>[0][number] => ({
     name: seriesAggregate === aggregate ? device : `${device} (${seriesAggregate})`,
     colour: devices.indexOf(device),
     points,
   });
-  return Array.from(groups, ([key, { title, unit, own }]) => ({
+  return Array.from(groups, ([key, { title, unit, chartSeries }]) => ({
     key,
-    property: own[0]?.property ?? '',
+    property: chartSeries[0]?.property ?? '',
     title,
     unit,
-    data: joinLines(own.map(toLine).toSorted((left, right) => (left.colour ?? 0) - (right.colour ?? 0))),
+    data: joinLines(chartSeries.map(toLine).toSorted((left, right) => (left.colour ?? 0) - (right.colour ?? 0))),
   })).toSorted((left, right) => compareNames(left.key, right.key));
 }

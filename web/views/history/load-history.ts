@@ -45,7 +45,7 @@ export interface ShownHistory {
   /** Devices for which the history has readings in the range. */
   readonly recorded: readonly string[];
   /** Devices for which a stream supplies further reports, each with the time range of those reports. */
-  readonly streamed: readonly StreamPart[];
+  readonly streamed: readonly StreamRange[];
   /** False if no history records any of the devices. */
   readonly hasHistory: boolean;
   /** True if neither a history nor a stream records any of the devices. */
@@ -55,12 +55,12 @@ export interface ShownHistory {
 }
 
 /** A time range in which the history has no readings of a device, and which is read from a stream instead. */
-interface StreamPart extends TimeRange {
+interface StreamRange extends TimeRange {
   readonly device: string;
 }
 
 interface StreamResult {
-  readonly part: StreamPart;
+  readonly part: StreamRange;
   readonly series: readonly Series[];
   readonly note?: string | undefined;
   /** True if no stream records the device. `note` then explains that. */
@@ -79,32 +79,44 @@ export async function loadHistory(request: HistoryRequest): Promise<ShownHistory
   const withHistory = devices.filter((device) => findHistory(histories, device) !== undefined);
   // How long the histories retain raw readings. For older times they only have hourly summaries, so a range that
   // reaches further back needs a period of at least an hour.
-  const keepMs = Math.min(...withHistory.map((device) => findHistory(histories, device)?.keepMs ?? Infinity));
-  const every = request.every || choosePeriod(span, nowMs - keepMs);
+  const rawRetentionMs = Math.min(...withHistory.map((device) => findHistory(histories, device)?.keepMs ?? Infinity));
+  const every = request.every || choosePeriod(span, nowMs - rawRetentionMs);
   // Query the range as a single period first, to discover the properties. Fetching every period of every property could
   // return too many values.
   const overview =
     withHistory.length === 0 ? undefined : await get(address('readings/query', { device: withHistory, from, to }));
-  const stored = overview === undefined ? [] : resultToSeries(overview, 'mean');
-  const recorded = devices.filter((device) => overview?.series.some(({ group }) => group === device));
+  const historySeries = overview === undefined ? [] : resultToSeries(overview, 'mean');
+  const devicesInHistory = devices.filter((device) => overview?.series.some(({ group }) => group === device));
   const streamResults = await Promise.all(
     devices.map((device) =>
-      readStream({ device, from, to }, every, recorded.includes(device) ? overview?.timesMs[0] : undefined),
+      readStream({ device, from, to }, every, devicesInHistory.includes(device) ? overview?.timesMs[0] : undefined),
     ),
   );
-  const streamed = streamResults.flatMap(({ series }) => series);
-  const byPath = new Map([...streamed, ...stored].map(({ device, property }) => [property, { device, property }]));
-  const known = [...byPath.values()].toSorted((left, right) => compareNames(left.property, right.property));
-  const chartedProperties = putFirst(known, request.first)
+  const streamSeries = streamResults.flatMap(({ series }) => series);
+  const byPath = new Map(
+    [...streamSeries, ...historySeries].map(({ device, property }) => [property, { device, property }]),
+  );
+  const availableProperties = [...byPath.values()].toSorted((left, right) =>
+    compareNames(left.property, right.property),
+  );
+  const chartedProperties = putFirst(availableProperties, request.first)
     .map(({ property }) => property)
     .filter((path) => request.properties.length === 0 || isSelected(path, request.properties))
     .slice(0, chartsMax);
-  const property = chartedProperties.filter((path) => stored.some((one) => one.property === path));
+  const propertiesToQuery = chartedProperties.filter((path) => historySeries.some((one) => one.property === path));
   // Only the calendar periods `day`, `week` and `month` depend on the time zone.
   const zone = /^\d/.test(every) ? '' : Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const query = { device: recorded, property, from, to, every, zone, aggregate: [aggregate] };
-  const result = property.length === 0 ? undefined : await get(address('readings/query', query));
-  const hasMixedAggregates = aggregate !== 'mean' && streamed.length > 0;
+  const query = {
+    device: devicesInHistory,
+    property: propertiesToQuery,
+    from,
+    to,
+    every,
+    zone,
+    aggregate: [aggregate],
+  };
+  const result = propertiesToQuery.length === 0 ? undefined : await get(address('readings/query', query));
+  const hasMixedAggregates = aggregate !== 'mean' && streamSeries.length > 0;
   const hasHistory = withHistory.length > 0;
   const isUnrecorded = !hasHistory && streamResults.every((one) => one.isUnrecorded === true);
   const notes = [
@@ -114,10 +126,21 @@ export async function loadHistory(request: HistoryRequest): Promise<ShownHistory
   ];
   const series = addOlderSeries(
     result === undefined ? [] : resultToSeries(result, aggregate),
-    streamed.filter((one) => chartedProperties.includes(one.property)),
+    streamSeries.filter((one) => chartedProperties.includes(one.property)),
   );
-  const parts = streamResults.filter((one) => one.series.length > 0).map(({ part }) => part);
-  return { wish: request, span, every, series, known, recorded, streamed: parts, hasHistory, isUnrecorded, notes };
+  const streamRanges = streamResults.filter((one) => one.series.length > 0).map(({ part }) => part);
+  return {
+    wish: request,
+    span,
+    every,
+    series,
+    known: availableProperties,
+    recorded: devicesInHistory,
+    streamed: streamRanges,
+    hasHistory,
+    isUnrecorded,
+    notes,
+  };
 }
 
 /**
@@ -126,7 +149,7 @@ export async function loadHistory(request: HistoryRequest): Promise<ShownHistory
  * the time from then to the history's first reading is read. Errors become a note, so that one device cannot break the
  * other charts.
  */
-async function readStream(range: StreamPart, period: string, fromMs: number | undefined): Promise<StreamResult> {
+async function readStream(range: StreamRange, period: string, fromMs: number | undefined): Promise<StreamResult> {
   const { device } = range;
   const periodMs = findLengthMs(period) ?? 0;
   try {
@@ -148,7 +171,7 @@ async function readStream(range: StreamPart, period: string, fromMs: number | un
 /**
  * Returns the part of the range before the history's first reading, or `undefined` if that is shorter than one period.
  */
-async function findOlderPart(range: StreamPart, fromMs: number, periodMs: number): Promise<StreamPart | undefined> {
+async function findOlderPart(range: StreamRange, fromMs: number, periodMs: number): Promise<StreamRange | undefined> {
   const { device, from, to } = range;
   const [first] = (await get(address('readings', { device: [device], from, to, limit: 1 }))).items;
   // The history has only summaries for this range, and no raw readings. Read the whole range from the stream:

@@ -47,8 +47,8 @@ export function goBy(move: Move, defaultRange: string): void {
  * Controls for the time range of charts and past alarms. The range is stored in the URL: `from` is a date or a duration
  * before now, and `to` is a date or empty for now. `usual` is the default duration, such as `24h`.
  */
-export function RangeBar({ usual }: { usual: string }): VNode {
-  const range = readRange(usual);
+export function RangeBar({ usual: defaultRange }: { usual: string }): VNode {
+  const range = readRange(defaultRange);
   const [dialogRange, setDialogRange] = useState<readonly [from: string, to: string]>();
   const { fromMs = 0, toMs = 0 } = findSpan(range, Date.now()) ?? {};
   const isPreset = range.to === '' && presets.includes(range.from);
@@ -79,7 +79,7 @@ export function RangeBar({ usual }: { usual: string }): VNode {
       </div>
       <div class="joined">
         {buttons.map(([move, label, sign]) => (
-          <button key={move} aria-label={label} title={label} onClick={() => goBy(move, usual)}>
+          <button key={move} aria-label={label} title={label} onClick={() => goBy(move, defaultRange)}>
             {sign}
           </button>
         ))}

@@ -11,7 +11,7 @@ export async function readNewest<Item extends { readonly timeMs: number }>(
   read: ReadPage<Item>,
   { fromMs, toMs }: Span,
   count: number,
-  isFirst = true,
+  isOutermostCall = true,
 ): Promise<readonly Item[]> {
   const { items, next } = await read({ fromMs, toMs });
   const [firstMs = fromMs, lastMs = fromMs] = [items[0]?.timeMs, items.at(-1)?.timeMs];
@@ -20,7 +20,10 @@ export async function readNewest<Item extends { readonly timeMs: number }>(
   // Ranges are normally split in the middle. The outermost call takes a shortcut: a full page has covered the time from
   // `firstMs` to `lastMs`, so if the device reports at a steady rate, a later part of half that length fits in one
   // page.
-  const splitMs = Math.max(Math.ceil((firstMs + toMs) / 2), isFirst ? toMs - Math.ceil((lastMs - firstMs + 1) / 2) : 0);
+  const splitMs = Math.max(
+    Math.ceil((firstMs + toMs) / 2),
+    isOutermostCall ? toMs - Math.ceil((lastMs - firstMs + 1) / 2) : 0,
+  );
   const later = await readNewest(read, { fromMs: splitMs, toMs }, count, false);
   if (later.length >= count) return later;
   return [...(await readNewest(read, { fromMs: firstMs, toMs: splitMs }, count - later.length, false)), ...later];

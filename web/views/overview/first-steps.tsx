@@ -31,18 +31,18 @@ export function FirstSteps(props: FirstStepsProps): VNode | null {
 }
 
 /**
- * Polls the list at `path` until `findName` finds an item in it, and returns that item's name. `isFilled` is
+ * Polls the list at `path` until `findName` finds an item in it, and returns that item's name. `hasItem` is
  * `undefined` until the first response arrives. If `path` is false, nothing is loaded and the list counts as empty.
  */
 function useFirstItem<T>(
   path: Address<T> | false,
   findName: (response: T) => string | undefined,
-): { readonly isFilled: boolean | undefined; readonly name?: string | undefined } {
+): { readonly hasItem: boolean | undefined; readonly name?: string | undefined } {
   const [found, setFound] = useState<string>();
   const { data } = useApi(path === false || found !== undefined ? undefined : path, 4000);
   const name = found ?? (data === undefined ? undefined : findName(data));
   if (name !== found) setFound(name);
-  return { isFilled: name !== undefined || (path === false || data !== undefined ? false : undefined), name };
+  return { hasItem: name !== undefined || (path === false || data !== undefined ? false : undefined), name };
 }
 
 function Steps({ session, counts, hide }: FirstStepsProps & { hide: () => void }): VNode | null {
@@ -56,11 +56,11 @@ function Steps({ session, counts, hide }: FirstStepsProps & { hide: () => void }
   // Devices in the state `unknown` have been added, but have never connected.
   const everConnectedCount = counts && counts.online + counts.offline + counts.silent;
   const has = {
-    product: product.isFilled,
+    product: product.hasItem,
     device: hasDevices && counts && (everConnectedCount ?? 0) + counts.unknown > 0,
     report: hasDevices && (everConnectedCount === undefined ? undefined : everConnectedCount > 0),
-    rule: rule.isFilled,
-    history: history.isFilled,
+    rule: rule.hasItem,
+    history: history.hasItem,
   };
   const steps = listSteps(session, has, product.name);
   const next = steps.find(({ isDone }) => isDone === false);

@@ -10,7 +10,7 @@ import { type Column, Table } from '../../ui/table.js';
 import { countMinutes, type DayLine, findRange, findAxisMax, indexToMs, toDayLine, toRuns } from './day-lines.js';
 
 /** A chart: its title, and the figures whose sum it shows. */
-export type Series = readonly [title: string, names: readonly Figure[]];
+export type ChartSpec = readonly [title: string, names: readonly Figure[]];
 
 interface ChartLine {
   readonly title: string;
@@ -25,11 +25,11 @@ const tableRows = 12;
  * sampled once a minute, such as connected devices or active alarms. A `DayLine` has one value for each minute, with
  * `undefined` for a gap. All charts share one time axis and one pointer.
  */
-export function LastDay({ series }: { series: readonly Series[] }): VNode {
+export function LastDay({ series }: { series: readonly ChartSpec[] }): VNode {
   const loaded = useApi(address('fleet/day'), 30_000);
   // `endMs` is the time of the last recorded value.
-  const { columns = {}, endMs = 0 } = loaded.data ?? {};
-  const minutes = countMinutes(columns);
+  const { columns: valuesByFigure = {}, endMs = 0 } = loaded.data ?? {};
+  const minutes = countMinutes(valuesByFigure);
   // Default to the shortest range that has all data. A short recording would be a thin stripe on a 24-hour axis.
   const defaultHours = rangeHours.find((one) => minutes > 0 && minutes <= 60 * one) ?? 24;
   const hours = rangeHours.find((one) => String(one) === parameter('hours')) ?? defaultHours;
@@ -37,7 +37,7 @@ export function LastDay({ series }: { series: readonly Series[] }): VNode {
   const [pointer, setPointer] = useState<number>();
   useEffect(() => setPointer(undefined), [hours]);
   const chartLines = useMemo(
-    () => series.map(([title, names]) => ({ title, line: toDayLine(columns, names, 60 * hours) })),
+    () => series.map(([title, names]) => ({ title, line: toDayLine(valuesByFigure, names, 60 * hours) })),
     [loaded.data, hours, series.join()],
   );
   const tools = (
@@ -60,11 +60,11 @@ export function LastDay({ series }: { series: readonly Series[] }): VNode {
           if (minutes === 0) {
             return <p class="empty">The record begins within a minute, once a node runs devices, rules or streams.</p>;
           }
-          if (isTable) return <Ranges name={title} drawn={chartLines} length={60 * hours} endMs={endMs} />;
+          if (isTable) return <MinMaxTable name={title} drawn={chartLines} length={60 * hours} endMs={endMs} />;
           return (
             <div class="day" onPointerLeave={() => setPointer(undefined)}>
               {chartLines.map((one) => (
-                <DayChart key={one.title} {...one} endMs={endMs} pointer={pointer} point={setPointer} />
+                <DayChart key={one.title} {...one} endMs={endMs} pointer={pointer} onPoint={setPointer} />
               ))}
             </div>
           );
@@ -78,17 +78,17 @@ interface DayChartProps extends ChartLine {
   readonly endMs: number;
   /** Index of the minute under the pointer, whose value is shown. */
   readonly pointer: number | undefined;
-  readonly point: (minuteIndex: number) => void;
+  readonly onPoint: (minuteIndex: number) => void;
 }
 
-function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode {
+function DayChart({ title, line, endMs, pointer, onPoint }: DayChartProps): VNode {
   const { length } = line;
   const axisMax = findAxisMax(findRange(line)?.[1] ?? 0);
   const shapes = useMemo(() => toShapes(line, axisMax), [line]);
   const clockAt = (minuteIndex: number): string => toClock(indexToMs(minuteIndex, length, endMs));
   const trackPointer = ({ clientX, currentTarget }: PointerEvent & { readonly currentTarget: Element }): void => {
     const { left, width } = currentTarget.getBoundingClientRect();
-    point(Math.max(0, Math.min(length - 1, Math.floor((length * (clientX - left)) / width))));
+    onPoint(Math.max(0, Math.min(length - 1, Math.floor((length * (clientX - left)) / width))));
   };
   return (
     <figure>
@@ -96,8 +96,8 @@ function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode 
         <b>{title}</b>
         <span class="muted">
           {pointer === undefined
-            ? rangeToText(line)
-            : `${rangeToText(line.slice(pointer, pointer + 1))} at ${clockAt(pointer)}`}
+            ? minMaxToText(line)
+            : `${minMaxToText(line.slice(pointer, pointer + 1))} at ${clockAt(pointer)}`}
         </span>
       </figcaption>
       <div class="scale" aria-hidden="true">
@@ -107,7 +107,7 @@ function DayChart({ title, line, endMs, pointer, point }: DayChartProps): VNode 
       </div>
       <svg
         role="img"
-        aria-label={`${title}: ${rangeToText(line)}`}
+        aria-label={`${title}: ${minMaxToText(line)}`}
         viewBox={`0 0 ${length} 100`}
         preserveAspectRatio="none"
         onPointerMove={trackPointer}
@@ -148,12 +148,12 @@ function toShapes(line: DayLine, axisMax: number): Readonly<Record<'gap' | 'area
  * The table that can replace the charts. Each row has the minimum and maximum of each line in one twelfth of the
  * `length` minutes, newest row first.
  */
-function Ranges(props: { name: string; drawn: readonly ChartLine[]; length: number; endMs: number }): VNode {
+function MinMaxTable(props: { name: string; drawn: readonly ChartLine[]; length: number; endMs: number }): VNode {
   const { name, drawn, length, endMs } = props;
   const minutesPerRow = length / tableRows;
   const toColumn = ({ title, line }: ChartLine): Column<number> => [
     title,
-    (from) => rangeToText(line.slice(from, from + minutesPerRow)),
+    (from) => minMaxToText(line.slice(from, from + minutesPerRow)),
     'right',
   ];
   return (
@@ -168,7 +168,7 @@ function Ranges(props: { name: string; drawn: readonly ChartLine[]; length: numb
   );
 }
 
-function rangeToText(line: DayLine): string {
+function minMaxToText(line: DayLine): string {
   return [...new Set(findRange(line)?.map(numberToText))].join(' to ') || 'no value';
 }
 

@@ -85,9 +85,11 @@ export function UrgentAlarms({ loaded, session }: { loaded: Loaded<AlarmPage>; s
   );
 }
 
-function describeHandling({ seen, deliveries = [] }: Alarm): string {
-  if (seen) return 'acknowledged';
-  return deliveries.some(({ state, failures }) => state !== 'sent' && failures > 0) ? 'new, a message failed' : 'new';
+function describeHandling({ seen: isAcknowledged, deliveries: notifications = [] }: Alarm): string {
+  if (isAcknowledged) return 'acknowledged';
+  return notifications.some(({ state, failures }) => state !== 'sent' && failures > 0)
+    ? 'new, a message failed'
+    : 'new';
 }
 
 /**

@@ -14,7 +14,7 @@ import { Problems } from '../../ui/problems.js';
 import { useActiveAlarms } from '../alarms/alarm-info.js';
 import { type Backlog, listBacklogs } from './backlog-rows.js';
 import { FirstSteps } from './first-steps.js';
-import { LastDay, type Series } from './last-day.js';
+import { LastDay, type ChartSpec } from './last-day.js';
 import { Backlogs, UrgentAlarms } from './lists.js';
 import { WeakPoints } from './weak-points.js';
 
@@ -68,25 +68,25 @@ export function Overview({ session, cluster, problems }: ViewProps): VNode {
  * Returns the charts that the session may see, each as its title and the names of the figures that it sums. A figure is
  * a total over the whole cluster, so a user who is limited to a tenant or to some devices must not see it.
  */
-function listSeries({ view, tenant, hasAllDevices }: SessionInfo): readonly Series[] {
-  const queues: Figure[] = view.includes('streams') ? ['consumers', 'edges'] : [];
-  if (view.includes('bridges')) queues.push('bridges');
-  const all: readonly (Series | false)[] = [
-    hasAllDevices && view.includes('devices') && ['Connected devices', ['devices']],
-    hasAllDevices && view.includes('clients') && ['Connections', ['connections']],
-    hasAllDevices && view.includes('devices') && ['Reports a second', ['reports']],
-    hasAllDevices && view.includes('alarms') && ['Active alarms', ['alarms']],
+function listSeries({ view: viewableAreas, tenant, hasAllDevices }: SessionInfo): readonly ChartSpec[] {
+  const queues: Figure[] = viewableAreas.includes('streams') ? ['consumers', 'edges'] : [];
+  if (viewableAreas.includes('bridges')) queues.push('bridges');
+  const all: readonly (ChartSpec | false)[] = [
+    hasAllDevices && viewableAreas.includes('devices') && ['Connected devices', ['devices']],
+    hasAllDevices && viewableAreas.includes('clients') && ['Connections', ['connections']],
+    hasAllDevices && viewableAreas.includes('devices') && ['Reports a second', ['reports']],
+    hasAllDevices && viewableAreas.includes('alarms') && ['Active alarms', ['alarms']],
     tenant === undefined && queues.length > 0 && ['Waiting messages', queues],
   ];
   return all.filter((one) => one !== false);
 }
 
 /** Polls the device counts. Counting scans every device, so a large fleet is polled less often. */
-function useCounts(hasDevices: boolean): Loaded<Counts> {
+function useCounts(mayReadDevices: boolean): Loaded<Counts> {
   const [isLarge, setLarge] = useState(false);
-  const loaded = useApi(hasDevices ? address('devices/count') : undefined, isLarge ? 30_000 : 5000);
+  const loaded = useApi(mayReadDevices ? address('devices/count') : undefined, isLarge ? 30_000 : 5000);
   if (!isLarge && countAll(loaded.data ?? noDevices) > 5000) setLarge(true);
-  return hasDevices ? loaded : { data: noDevices };
+  return mayReadDevices ? loaded : { data: noDevices };
 }
 
 /** Polls the queues in which messages wait, for the Backlogs table. A queue has a `state` only if it is unhealthy. */
@@ -96,8 +96,8 @@ function useBacklogs(session: SessionInfo): Loaded<readonly Backlog[]> {
   const streams = useApi(hasStreams ? address('streams') : undefined, 5000);
   // Each node's status has its lags: how many events wait for each rule, history, job or bridge. Passing revision 0
   // keeps the response small, because the nodes then omit the resources that are ready.
-  const reports = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, 5000);
-  const lags = (reports.data ?? []).flatMap((report) => report.lags ?? []);
+  const nodeStatuses = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, 5000);
+  const lags = (nodeStatuses.data ?? []).flatMap((status) => status.lags ?? []);
   const [bridgeInfos, streamInfos] = [hasBridges ? bridges.data : [], hasStreams ? streams.data : []];
   const error = bridges.error ?? streams.error;
   return {
@@ -131,33 +131,34 @@ function countAll({ online, offline, silent, unknown }: Counts): number {
 }
 
 function fleetCards(
-  { view, hasAllDevices }: SessionInfo,
+  { view: viewableAreas, hasAllDevices }: SessionInfo,
   { counts, fleet }: OverviewData,
 ): readonly (FigureCard | false)[] {
   return [
-    view.includes('devices') && deviceCard(counts),
-    hasAllDevices && view.includes('clients') && ['Connections', fleet?.connections, 'open now', linkTo('sessions')],
-    hasAllDevices && view.includes('devices') && ['Reports', rateToText(fleet?.reports), 'from all devices'],
+    viewableAreas.includes('devices') && deviceCard(counts),
+    hasAllDevices &&
+      viewableAreas.includes('clients') && ['Connections', fleet?.connections, 'open now', linkTo('sessions')],
+    hasAllDevices && viewableAreas.includes('devices') && ['Reports', rateToText(fleet?.reports), 'from all devices'],
   ];
 }
 
 function workCards(
-  { view }: SessionInfo,
+  { view: viewableAreas }: SessionInfo,
   { alarms, backlogs, cluster }: OverviewData,
 ): readonly (FigureCard | false)[] {
   const unhealthyCount = backlogs?.filter(({ state }) => state !== undefined).length ?? 0;
   return [
-    view.includes('alarms') && [
+    viewableAreas.includes('alarms') && [
       'Active alarms',
       (alarms ?? 0) > 0 ? <span class="losses">{numberToText(alarms)}</span> : alarms,
       'raised by rules',
       linkTo('alarms'),
     ],
-    (view.includes('bridges') || view.includes('streams')) && [
+    (viewableAreas.includes('bridges') || viewableAreas.includes('streams')) && [
       'Waiting messages',
       backlogs && sumOf(backlogs, ({ waiting }) => waiting),
       ['in all queues', '1 queue needs a look'][unhealthyCount] ?? `${unhealthyCount} queues need a look`,
     ],
-    view.includes('cluster') && ['Nodes', cluster && countNodes(cluster), 'answer now', linkTo('nodes')],
+    viewableAreas.includes('cluster') && ['Nodes', cluster && countNodes(cluster), 'answer now', linkTo('nodes')],
   ];
 }

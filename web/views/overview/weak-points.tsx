@@ -14,8 +14,11 @@ const subjectsMax = 3;
  * shown apart from the cluster's current problems.
  */
 export function WeakPoints({ session }: { session: SessionInfo }): VNode | null {
-  const reports = useApi(canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined, 30_000);
-  const reported = (reports.data ?? []).flatMap(({ weakPoints = [] }) => weakPoints);
+  const nodeStatuses = useApi(
+    canReadStatus(session) ? address('resources/status', { revision: 0 }) : undefined,
+    30_000,
+  );
+  const reported = (nodeStatuses.data ?? []).flatMap(({ weakPoints = [] }) => weakPoints);
   // Group by reason: several nodes report the same single point of failure, and many streams share one reason.
   const groupsByReason = new Map(reported.map((one) => [keyOf(one), { ...one, subjects: new Set<string>() }]));
   for (const one of reported) groupsByReason.get(keyOf(one))?.subjects.add(one.subject);

@@ -9,7 +9,7 @@ interface KindDescription {
   readonly title: string;
   readonly about: string;
   /** YAML that follows the `kind` line in the template of a new resource. */
-  readonly begin?: string;
+  readonly template?: string;
   /** Link to the view that shows the running resource, offered after it is applied. */
   readonly next?: readonly [label: string, view: string];
 }
@@ -30,7 +30,7 @@ const kindDescriptions: ReadonlyMap<string, KindDescription> = new Map<string, K
     {
       title: 'Bridge',
       about: 'Carries events to a broker, a database or a webhook, and back.',
-      begin: 'forwards:\n  - from: /device/{product}/{device}/message/property/report\n',
+      template: 'forwards:\n  - from: /device/{product}/{device}/message/property/report\n',
       next: ['Show the bridges', 'bridges'],
     },
   ],

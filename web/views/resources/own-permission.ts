@@ -1,5 +1,5 @@
 import { fieldOf, toItems } from '../../forms/form-values.js';
-import { findValue } from './resource-form.js';
+import { tryParseYaml } from './resource-form.js';
 
 /**
  * Whether the changes would remove an account's permission to manage resources, which are the stored YAML documents
@@ -18,7 +18,7 @@ export function losesOwnPermission(
 
 function mayManage(account: string, documents: ReadonlyMap<string, string>): boolean {
   const read = (id: string, field: string): readonly unknown[] =>
-    toItems(fieldOf(findValue(documents.get(id) ?? ''), field));
+    toItems(fieldOf(tryParseYaml(documents.get(id) ?? ''), field));
   const accountId = `account/${account}`;
   return [accountId, ...read(accountId, 'roles').map((role) => `role/${String(role)}`)].some((id) =>
     read(id, 'manage').some((area) => area === '*' || area === 'resources'),

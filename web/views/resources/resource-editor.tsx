@@ -8,7 +8,7 @@ import { address } from '../../data/addresses.js';
 import { get, messageOf, post, useApi } from '../../data/api.js';
 import type { EditorProps } from '../../forms/code-editor.js';
 import type { FormSchema } from '../../forms/form-schema.js';
-import { fieldOf, isBlank, isFields, listFields, valueToText, withStringsAsWritten } from '../../forms/form-values.js';
+import { fieldOf, isBlank, isRecord, listFields, valueToText, withStringsAsWritten } from '../../forms/form-values.js';
 import { useDeclaredKinds, useKindSchema } from '../../forms/kind-schemas.js';
 import { SchemaForm } from '../../forms/schema-form.js';
 import { type Path, readTypedYaml, readYaml, setInYaml } from '../../forms/yaml-edit.js';
@@ -27,7 +27,7 @@ interface ResourceEditorProps {
   /** The YAML document that the cluster has stored, or the template of a new resource. */
   readonly stored: string;
   /** True if the resource was deleted while the editor was open. */
-  readonly isGone?: boolean;
+  readonly isDeleted?: boolean;
   readonly session: SessionInfo;
   readonly onApplied: (id: string) => void;
 }
@@ -40,28 +40,33 @@ interface ResourceEditorProps {
  * To detect a concurrent change, the editor compares the text that the cluster has now with the one that it had at the
  * user's first edit. The cluster's text counts as empty if the resource does not exist.
  */
-export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }: ResourceEditorProps): VNode {
+export function ResourceEditor({ id, kind, stored, isDeleted, session, onApplied }: ResourceEditorProps): VNode {
   const mayChange = session.manage.includes('resources');
-  const origin = id === '' || isGone === true ? '' : stored;
+  const clusterText = id === '' || isDeleted === true ? '' : stored;
   const initialText = useMemo(() => withTenant(id, stored), [id, stored]);
-  const [text, setText, began] = useDraft(session.user, `resources ${id || stored}`, initialText, origin);
+  const [text, setText, textAtFirstEdit] = useDraft(
+    session.user,
+    `resources ${id || stored}`,
+    initialText,
+    clusterText,
+  );
   const parsed = useMemo(() => readYaml(text), [text]);
   const value = 'value' in parsed ? parsed.value : undefined;
   const typedKind = valueToText(fieldOf(value, 'kind')) || kind;
   const schema = useSchema(typedKind, value, session);
   // Do not validate a new resource until it has a name, so that an empty form does not open with errors.
   const isReadyToValidate = value === undefined || !isBlank(fieldOf(value, 'name'));
-  const check = useCheck(text !== initialText && isReadyToValidate, text);
+  const check = useValidation(text !== initialText && isReadyToValidate, text);
   const finish = (applied?: string): void => {
     setText(undefined);
     if (applied !== undefined) onApplied(applied);
   };
   return (
     <Card title={id || `New ${kind}`} note={describeKind(kind).about}>
-      <ConcurrentChange before={began} after={origin} isGone={isGone === true} />
+      <ConcurrentChange before={textAtFirstEdit} after={clusterText} isGone={isDeleted === true} />
       <div class="form-and-text">
         <fieldset disabled={!mayChange} aria-label="Form">
-          <Form {...{ text, setText, read: parsed, schema }} faults={check.faults} />
+          <Form {...{ text, setText, parsed: parsed, schema }} faults={check.faults} />
         </fieldset>
         <TextPane {...{ text, schema, check }} onInput={mayChange ? setText : undefined} />
       </div>
@@ -70,7 +75,7 @@ export function ResourceEditor({ id, kind, stored, isGone, session, onApplied }:
         <Apply
           area="resources"
           text={text}
-          began={{ id, text: began }}
+          original={{ id, text: textAtFirstEdit }}
           onDone={finish}
           findWarning={(changes) => warnOfOwnPermission(session, changes)}
         />
@@ -92,7 +97,10 @@ async function warnOfOwnPermission({ user }: SessionInfo, changes: readonly Reso
     : '';
 }
 
-function TextPane({ check, ...props }: Pick<EditorProps, 'text' | 'schema' | 'onInput'> & { check: Check }): VNode {
+function TextPane({
+  check,
+  ...props
+}: Pick<EditorProps, 'text' | 'schema' | 'onInput'> & { check: Validation }): VNode {
   return (
     <div>
       <div>
@@ -126,7 +134,7 @@ function useSchema(kind: string, value: unknown, session: SessionInfo): FormSche
 }
 
 /** The result of a validation: the errors in the document, or an `error` if the request itself failed. */
-interface Check {
+interface Validation {
   readonly faults: readonly DocumentError[];
   readonly error?: string;
 }
@@ -134,15 +142,15 @@ interface Check {
 const checkPauseMs = 600;
 
 /** Has a node validate the document whenever the user pauses typing. */
-function useCheck(isEnabled: boolean, text: string): Check {
-  const [check, setCheck] = useState<Check>({ faults: [] });
+function useValidation(isEnabled: boolean, text: string): Validation {
+  const [check, setCheck] = useState<Validation>({ faults: [] });
   useEffect(() => {
     if (!isEnabled) return setCheck({ faults: [] });
     let isCurrent = true;
     const runCheck = async (): Promise<void> => {
       const result = await post('resources/check', { text }).then(
-        (errors): Check => ({ faults: errors }),
-        (error: unknown): Check => ({ faults: [], error: `The text could not be checked: ${messageOf(error)}` }),
+        (errors): Validation => ({ faults: errors }),
+        (error: unknown): Validation => ({ faults: [], error: `The text could not be checked: ${messageOf(error)}` }),
       );
       if (isCurrent) setCheck(result);
     };
@@ -155,7 +163,7 @@ function useCheck(isEnabled: boolean, text: string): Check {
   return check;
 }
 
-function ErrorList({ faults, error }: Check): VNode {
+function ErrorList({ faults, error }: Validation): VNode {
   return (
     <div aria-live="polite">
       <Notice tone="warn" text={error} />
@@ -172,8 +180,16 @@ function ErrorList({ faults, error }: Check): VNode {
 }
 
 /** Warns if somebody else has changed or deleted the resource since the user began editing. */
-function ConcurrentChange({ before, after, isGone }: { before: string; after: string; isGone: boolean }): VNode | null {
-  if (isGone) return <Notice tone="warn" text="Somebody has deleted this resource. Applying makes it again." />;
+function ConcurrentChange({
+  before,
+  after,
+  isGone: isDeleted,
+}: {
+  before: string;
+  after: string;
+  isGone: boolean;
+}): VNode | null {
+  if (isDeleted) return <Notice tone="warn" text="Somebody has deleted this resource. Applying makes it again." />;
   if (before === after) return null;
   return (
     <div class="stack">
@@ -189,12 +205,12 @@ function ConcurrentChange({ before, after, isGone }: { before: string; after: st
 interface FormProps {
   readonly text: string;
   readonly setText: (text: string) => void;
-  readonly read: ReturnType<typeof readYaml>;
+  readonly parsed: ReturnType<typeof readYaml>;
   readonly schema: FormSchema | undefined;
   readonly faults: readonly DocumentError[];
 }
 
-function Form({ text, setText, read, schema, faults }: FormProps): VNode {
+function Form({ text, setText, parsed, schema, faults }: FormProps): VNode {
   const isLoading = useDeclaredKinds() === undefined;
   const [editError, setEditError] = useState('');
   const errorsByField = useMemo(() => mapErrorsToFields(text, faults), [faults]);
@@ -213,13 +229,13 @@ function Form({ text, setText, read, schema, faults }: FormProps): VNode {
   const parsedAsWritten = useMemo(() => readTypedYaml(text), [text]);
   // `Show` without data renders the loading indicator.
   if (isLoading) return <Show of={{}}>{() => undefined}</Show>;
-  if ('error' in read) {
-    return <Notice tone="info" text={`The form shows one document without mistakes. ${read.error}`} />;
+  if ('error' in parsed) {
+    return <Notice tone="info" text={`The form shows one document without mistakes. ${parsed.error}`} />;
   }
-  if (schema === undefined || !isFields(read.value)) {
+  if (schema === undefined || !isRecord(parsed.value)) {
     return <p class="empty">This kind has no form, because the console does not know its fields. Write its text.</p>;
   }
-  const order = listFields(schema, read.value).map(([name]) => name);
+  const order = listFields(schema, parsed.value).map(([name]) => name);
   // A new top-level field is inserted before the fields that follow it in the form, so that the YAML keeps the form's
   // order.
   const findFollowingFields = (path: Path): readonly string[] =>
@@ -230,10 +246,14 @@ function Form({ text, setText, read, schema, faults }: FormProps): VNode {
       <SchemaForm
         showsUnknown
         schema={schema}
-        value={withStringsAsWritten(schema, read.value, 'value' in parsedAsWritten ? parsedAsWritten.value : undefined)}
+        value={withStringsAsWritten(
+          schema,
+          parsed.value,
+          'value' in parsedAsWritten ? parsedAsWritten.value : undefined,
+        )}
         onChange={(path, next) => edit((old) => setInYaml(old, path, next, findFollowingFields(path)))}
         onRename={(path, name) => edit((old) => renameInYaml(old, path, name))}
-        findFault={(path) => errorsByField.get(pathToKey(path))}
+        findError={(path) => errorsByField.get(pathToKey(path))}
       />
     </div>
   );

@@ -19,7 +19,7 @@ export function splitId(id: string): { kind: string; name: string; tenant: strin
 }
 
 /** Parses a YAML document. Returns `undefined` if it is invalid. */
-export function findValue(text: string): unknown {
+export function tryParseYaml(text: string): unknown {
   const read = readYaml(text);
   return 'value' in read ? read.value : undefined;
 }
@@ -29,7 +29,7 @@ export function findValue(text: string): unknown {
  * applied one unchanged, it would become a cluster-wide resource.
  */
 export function withTenant(id: string, text: string): string {
-  const [{ tenant }, value] = [splitId(id), findValue(text)];
+  const [{ tenant }, value] = [splitId(id), tryParseYaml(text)];
   const isMissing = tenant !== undefined && value !== undefined && fieldOf(value, 'tenant') === undefined;
   return isMissing ? setInYaml(text, ['tenant'], tenant) : text;
 }
@@ -42,8 +42,8 @@ export interface FormContext {
 }
 
 /** Returns the names of the resources of a kind that a document can refer to, which are those of its own tenant. */
-export function listNames(ids: readonly string[], kind: string, value: unknown): readonly string[] {
-  const tenant = kind === 'tenant' ? undefined : fieldOf(value, 'tenant');
+export function listNames(ids: readonly string[], kind: string, document: unknown): readonly string[] {
+  const tenant = kind === 'tenant' ? undefined : fieldOf(document, 'tenant');
   return ids.map(splitId).flatMap((one) => (one.kind === kind && one.tenant === tenant ? [one.name] : []));
 }
 
@@ -51,16 +51,16 @@ export function listNames(ids: readonly string[], kind: string, value: unknown):
  * Adapts a schema to the user and the document: it marks the fields that a tenant cannot use as deprecated, and
  * suggests existing tenants, products and roles.
  */
-export function tailorSchema(declared: FormSchema, value: unknown, { ids, isTenant }: FormContext): FormSchema {
-  const schema = chooseVariant(declared, value);
+export function tailorSchema(declared: FormSchema, document: unknown, { ids, isTenant }: FormContext): FormSchema {
+  const schema = chooseVariant(declared, document);
   const properties = Object.entries(schema.properties ?? {}).flatMap(([name, field]): [string, FormSchema][] => {
     // A tenant cannot use these fields. Marking them as deprecated makes the form hide them, unless the document
     // already has them.
     if (isTenant && (name === 'nodes' || name === 'tenant')) return [[name, { ...field, deprecated: true }]];
-    if (name === 'tenant') return [[name, { ...field, offers: listNames(ids, 'tenant', value) }]];
-    if (name === 'product') return [[name, { ...field, offers: listNames(ids, 'product', value) }]];
+    if (name === 'tenant') return [[name, { ...field, offers: listNames(ids, 'tenant', document) }]];
+    if (name === 'product') return [[name, { ...field, offers: listNames(ids, 'product', document) }]];
     if (name !== 'roles') return [[name, field]];
-    const roles = listNames(ids, 'role', value);
+    const roles = listNames(ids, 'role', document);
     const description =
       roles.length === 0 ? 'There is no role yet.' : 'It gets the permissions of each of these roles.';
     return [[name, { ...field, description, items: { enum: roles } }]];

@@ -53,7 +53,7 @@ function NewResource({ session }: { session: SessionInfo }): VNode {
   if (kinds.includes(kind) || (kind === 'other' && session.tenant === undefined)) {
     const tenantLine = /^[\w-]+$/.test(tenant) ? `tenant: '${tenant}'\n` : '';
     const template =
-      kind === 'other' ? 'kind: \nname: \n' : `kind: ${kind}\n${tenantLine}${describeKind(kind).begin ?? ''}`;
+      kind === 'other' ? 'kind: \nname: \n' : `kind: ${kind}\n${tenantLine}${describeKind(kind).template ?? ''}`;
     const editorKind = kind === 'other' ? 'resource' : kind;
     return (
       <ResourceEditor
@@ -115,7 +115,7 @@ function StoredResource({ id, session }: { id: string; session: SessionInfo }): 
             <ResourceEditor
               {...{ id, kind, session }}
               stored={lastText}
-              isGone={stored === undefined}
+              isDeleted={stored === undefined}
               onApplied={showApplied}
             />
           );

@@ -126,14 +126,17 @@ function Controls({ status: { name, state, devices }, session }: RolloutProps): 
 
 function Waves({ status }: { status: RolloutStatus }): VNode {
   // Waves are numbered from 1. `byWave` has the size of each wave, and the number of orders that it has sent.
-  const { byWave, wave, waves, state } = status;
+  const { byWave, wave: currentWave, waves: waveCount, state } = status;
   const stateOf = (number: number): VNode | string => {
-    if (number === wave && state !== 'done') return <StateBadge of={state} />;
-    if (number <= wave) return 'ended';
+    if (number === currentWave && state !== 'done') return <StateBadge of={state} />;
+    if (number <= currentWave) return 'ended';
     return state === 'done' || state === 'cancelled' ? 'not begun' : 'to come';
   };
   return (
-    <Card title="Waves" note={`Wave ${wave} of ${waves}. The next one begins when all orders of a wave have ended.`}>
+    <Card
+      title="Waves"
+      note={`Wave ${currentWave} of ${waveCount}. The next one begins when all orders of a wave have ended.`}
+    >
       <Table
         name="Waves"
         rows={(byWave ?? []).map(({ size, ordered }, index) => ({ size, ordered, number: index + 1 }))}
@@ -144,7 +147,7 @@ function Waves({ status }: { status: RolloutStatus }): VNode {
           [
             'Orders',
             ({ number, size, ordered }) => {
-              const openOrders = number === wave ? Math.min(ordered, countOpen(status)) : 0;
+              const openOrders = number === currentWave ? Math.min(ordered, countOpen(status)) : 0;
               const text = `${numberToText(ordered - openOrders)} of ${numberToText(size)} ended${openOrders === 0 ? '' : `, ${numberToText(openOrders)} open`}`;
               return (
                 <StackedBar

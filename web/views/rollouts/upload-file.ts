@@ -29,7 +29,7 @@ export interface UploadOptions {
   readonly name: string;
   readonly file: Pick<Blob, 'size' | 'slice'>;
   /** The SHA-256 that the file must have. Empty to skip the check. */
-  readonly expected: string;
+  readonly expectedSha256: string;
   /** Aborts the upload, and deletes the chunks that were already sent. */
   readonly signal: AbortSignal;
   readonly onProgress: (progress: UploadProgress) => void;
@@ -48,7 +48,7 @@ const chunkBytes = 512 * 1024;
  */
 export async function uploadFile(
   calls: UploadCalls,
-  { name, file, expected, signal, onProgress }: UploadOptions,
+  { name, file, expectedSha256, signal, onProgress }: UploadOptions,
 ): Promise<void> {
   const { size } = file;
   const read = async (offset: number): Promise<Uint8Array> =>
@@ -60,7 +60,7 @@ export async function uploadFile(
     if (signal.aborted) return;
   }
   const sha256 = hash.finish();
-  if (expected !== '' && expected.toLowerCase() !== sha256) {
+  if (expectedSha256 !== '' && expectedSha256.toLowerCase() !== sha256) {
     throw new Error(`The file has the SHA-256 ${sha256}, and not the one that you expect. Nothing was sent.`);
   }
   const { upload, offset: resumeOffset } = await calls.begin({ name, size, sha256, resume: true });

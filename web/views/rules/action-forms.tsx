@@ -1,7 +1,7 @@
 /**
  * The forms of the composer, the console's visual rule editor, for each kind of action that a rule can run, such as
  * publishing an event or sending an HTTP request. Each input is bound by its `of` prop to a `YamlCursor`, which reads
- * and edits one field of the rule's YAML text. Emptying an input normally removes its field, which `isKept` prevents.
+ * and edits one field of the rule's YAML text. Emptying an input normally removes its field, which `keepsEmptyField` prevents.
  * `OtherFields` shows the fields for which a form has no input.
  */
 import type { VNode } from 'preact';
@@ -31,12 +31,12 @@ export interface ActionProps {
 
 /** Form of the `to` action, which publishes the rule's output on a topic. */
 export function PublishForm({ of }: ActionProps): VNode {
-  return <TextField label="Topic" of={of} hint="/hot/{device}" isKept isCode isWide />;
+  return <TextField label="Topic" of={of} hint="/hot/{device}" keepsEmptyField isCode isWide />;
 }
 
 /** Form of the `delay` step. */
 export function DelayForm({ of }: ActionProps): VNode {
-  return <TextField label="Time" of={of} hint="5s" isKept />;
+  return <TextField label="Time" of={of} hint="5s" keepsEmptyField />;
 }
 
 /** Form of a `where` step in a list of steps. */
@@ -58,10 +58,10 @@ export function CommandForm({ of }: ActionProps): VNode {
   };
   return (
     <>
-      <TextField label="Product" of={product} suggestions={products.map((one) => one.name)} isKept />
-      <TextField label="Device" of={of.field('device')} hint="{device}" isKept isCode />
+      <TextField label="Product" of={product} suggestions={products.map((one) => one.name)} keepsEmptyField />
+      <TextField label="Device" of={of.field('device')} hint="{device}" keepsEmptyField isCode />
       {commands.length === 0 ? (
-        <TextField label="Command" of={name} isKept />
+        <TextField label="Command" of={name} keepsEmptyField />
       ) : (
         <Select
           label="Command"
@@ -141,7 +141,7 @@ function chooseChannel(of: YamlCursor, channel: string): void {
 
 /** Form of the `notify` action. */
 export function NotifyForm({ of }: ActionProps): VNode {
-  const { offers, receivers } = useComposer();
+  const { suggestions, receivers } = useComposer();
   const [receiver, mail, webhook, text] = [
     of.field('receiver'),
     of.field('mail'),
@@ -157,35 +157,42 @@ export function NotifyForm({ of }: ActionProps): VNode {
         choices={Object.entries({ receiver: 'Receiver', webhook: 'Webhook', mail: 'Mail' })}
         onInput={(channel) => chooseChannel(of, channel)}
       />
-      {receiver.isGiven && <TextField label="Receiver" of={receiver} suggestions={receivers} isKept />}
+      {receiver.isGiven && <TextField label="Receiver" of={receiver} suggestions={receivers} keepsEmptyField />}
       <TextField label="At most once in" of={of.field('every')} hint="No limit" />
       {hasWebhook && (
         <TextField
           label="URL"
           of={webhook}
           hint="https://chat.example.com/hook or ${RULE_CHAT_URL}"
-          isKept
+          keepsEmptyField
           isCode
           isWide
         />
       )}
       {mail.isGiven && (
         <>
-          <TextField label="Server" of={mail.field('server')} hint="smtp://mail.example.com:587" isKept isCode isWide />
+          <TextField
+            label="Server"
+            of={mail.field('server')}
+            hint="smtp://mail.example.com:587"
+            keepsEmptyField
+            isCode
+            isWide
+          />
           <TextField label="User" of={mail.field('user')} />
           <TextField label="Password" of={mail.field('password')} hint="${RULE_MAIL_PASSWORD}" isCode />
-          <TextField label="Sender" of={mail.field('from')} isKept />
+          <TextField label="Sender" of={mail.field('from')} keepsEmptyField />
           <StringListField label="To" of={mail.field('to')} hint="ann@example.com" />
           <TextField label="Subject" of={of.field('subject')} hint="The message" isWide />
           <OtherFields of={mail} known={['server', 'user', 'password', 'from', 'to']} />
         </>
       )}
       <div class="line">
-        <TextField label="Message" of={text} isKept isWide />
+        <TextField label="Message" of={text} keepsEmptyField isWide />
         <Select
           label="Insert a field"
           value=""
-          choices={offers.action.list.map(({ expression, label }) => [expression, label])}
+          choices={suggestions.action.list.map(({ expression, label }) => [expression, label])}
           onInput={(expression) => text.set(`${text.text} {${expression}}`.trimStart())}
         />
       </div>
@@ -210,7 +217,14 @@ export function NotifyForm({ of }: ActionProps): VNode {
 export function HttpForm({ of }: ActionProps): VNode {
   return (
     <>
-      <TextField label="URL" of={of.field('url')} hint="https://erp.example.com/meters/{device}" isKept isCode isWide />
+      <TextField
+        label="URL"
+        of={of.field('url')}
+        hint="https://erp.example.com/meters/{device}"
+        keepsEmptyField
+        isCode
+        isWide
+      />
       <ChoiceField
         label="Method"
         of={of.field('method')}
@@ -228,8 +242,8 @@ export function HttpForm({ of }: ActionProps): VNode {
 export function CallForm({ of }: ActionProps): VNode {
   return (
     <>
-      <TextField label="Service" of={of.field('service')} isKept />
-      <TextField label="Method" of={of.field('method')} isKept />
+      <TextField label="Service" of={of.field('service')} keepsEmptyField />
+      <TextField label="Method" of={of.field('method')} keepsEmptyField />
       <Timeout of={of} />
       <ValuesField label="Input, if it is not the output of the rule" of={of.field('input')} />
       <OtherFields of={of} known={['service', 'method', 'timeout', 'input']} />
@@ -241,8 +255,8 @@ export function CallForm({ of }: ActionProps): VNode {
 export function SetForm({ of }: ActionProps): VNode {
   return (
     <>
-      <TextField label="Shared map" of={of.field('map')} isKept />
-      <ExpressionField label="Key" of={of.field('key')} phase="action" isKept />
+      <TextField label="Shared map" of={of.field('map')} keepsEmptyField />
+      <ExpressionField label="Key" of={of.field('key')} phase="action" keepsEmptyField />
       <TextField label="Keep it for" of={of.field('ttl')} hint="For ever" />
       <ValuesField label="Value, if it is not the output of the rule" of={of.field('value')} />
       <OtherFields of={of} known={['map', 'key', 'ttl', 'value']} />
@@ -254,7 +268,7 @@ export function SetForm({ of }: ActionProps): VNode {
  * Form of the `stream` and `bridge` actions, which append the rule's output to a stream or pass it to a bridge.
  * Entering a topic expands the short form, a plain name, to a map.
  */
-export function QueueForm({ of }: ActionProps): VNode {
+export function StreamOrBridgeForm({ of }: ActionProps): VNode {
   const { streams, bridges } = useComposer();
   const isStream = /^stream$/i.test(String(of.path.at(-1)));
   const topic = of.field('topic');
@@ -264,7 +278,7 @@ export function QueueForm({ of }: ActionProps): VNode {
         label={isStream ? 'Stream' : 'Bridge'}
         of={of.isMap ? of.field('name') : of}
         suggestions={isStream ? streams : bridges}
-        isKept
+        keepsEmptyField
       />
       <Input
         label="Topic there"
@@ -284,8 +298,8 @@ function Timeout({ of }: ActionProps): VNode {
 
 function Headers({ of }: ActionProps): VNode {
   return (
-    <Entries label="Headers" noun="header" of={of.field('headers')} added={['authorization', '']}>
-      {(entry) => <TextField label="Text" of={entry} hint="Bearer ${RULE_TOKEN}" isKept isCode />}
+    <Entries label="Headers" noun="header" of={of.field('headers')} newEntry={['authorization', '']}>
+      {(entry) => <TextField label="Text" of={entry} hint="Bearer ${RULE_TOKEN}" keepsEmptyField isCode />}
     </Entries>
   );
 }

@@ -13,7 +13,7 @@ import {
   HttpForm,
   NotifyForm,
   PublishForm,
-  QueueForm,
+  StreamOrBridgeForm,
   SetForm,
 } from './action-forms.js';
 import type { ComposerState } from './composer-context.js';
@@ -88,8 +88,8 @@ export const topLevelKinds: readonly ActionKind[] = [
     create: () => ({ url: '' }),
     describe: describeFields('method', 'url'),
   },
-  { name: 'bridge', title: 'Send to a bridge', Form: QueueForm, create: ({ bridges }) => bridges[0] ?? '' },
-  { name: 'stream', title: 'Append to a stream', Form: QueueForm, create: ({ streams }) => streams[0] ?? '' },
+  { name: 'bridge', title: 'Send to a bridge', Form: StreamOrBridgeForm, create: ({ bridges }) => bridges[0] ?? '' },
+  { name: 'stream', title: 'Append to a stream', Form: StreamOrBridgeForm, create: ({ streams }) => streams[0] ?? '' },
   {
     name: 'call',
     title: 'Call a service',
@@ -118,8 +118,8 @@ export const actionKinds: readonly ActionKind[] = [
     name: 'where',
     title: 'Continue only if',
     Form: FilterForm,
-    create: ({ offers }) => firstCondition(offers.action, true),
-    describe: (of, { offers }) => conditionToWords(of.text, offers.action),
+    create: ({ suggestions: offers }) => firstCondition(offers.action, true),
+    describe: (of, { suggestions: offers }) => conditionToWords(of.text, offers.action),
   },
   { name: 'steps', title: 'Group in order', isGroup: true, create: () => [], describe: () => '' },
   { name: 'parallel', title: 'Group side by side', isGroup: true, create: () => [], describe: () => '' },

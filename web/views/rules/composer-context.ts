@@ -6,12 +6,12 @@ import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { Path } from '../../forms/yaml-edit.js';
-import type { Offers, Phase } from './sources.js';
+import type { Suggestions, Phase } from './sources.js';
 import type { YamlCursor } from './yaml-cursor.js';
 import type { Tally } from './step-counts.js';
 
 /** A validation error from a node, with the path of the field that it refers to. */
-export interface PlacedError {
+export interface FieldPathError {
   readonly path: Path;
   readonly text: string;
 }
@@ -30,11 +30,11 @@ export interface ComposerState {
    * The values that expressions can read, for use as suggestions. They depend on the expression's position in the rule
    * (its phase): on the incoming event, after the window, or in an action.
    */
-  readonly offers: Readonly<Record<Phase, Offers>>;
-  readonly faults: readonly PlacedError[];
+  readonly suggestions: Readonly<Record<Phase, Suggestions>>;
+  readonly errors: readonly FieldPathError[];
   /** Id of the card whose form is open, or empty if none is. */
-  readonly open: string;
-  readonly setOpen: (id: string) => void;
+  readonly openCardId: string;
+  readonly setOpenCardId: (id: string) => void;
   /**
    * Announces a change to screen readers. After the next render, focuses the element whose `data-focus` equals `focus`.
    */

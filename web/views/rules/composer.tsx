@@ -6,11 +6,11 @@ import { messageOf, useApi } from '../../data/api.js';
 import { readTypedYaml } from '../../forms/yaml-edit.js';
 import { Notice } from '../../ui/basics.js';
 import { topLevelKinds } from './action-kinds.js';
-import { type ComposerState, ComposerContext, type PlacedError, useComposer } from './composer-context.js';
+import { type ComposerState, ComposerContext, type FieldPathError, useComposer } from './composer-context.js';
 import { OtherFields, RemoveButton, TextField } from './inputs.js';
 import { updateGuard } from './rule-guard.js';
 import { SourceCard, sourceFields } from './source-card.js';
-import { findOffers } from './sources.js';
+import { listSuggestions } from './sources.js';
 import { type ChangeText, YamlCursor } from './yaml-cursor.js';
 import { StageItem, stageKinds } from './stage-cards.js';
 import { StepCard } from './step-card.js';
@@ -25,7 +25,7 @@ interface ComposerProps {
    */
   readonly running: { readonly text: string; readonly tally: Tally } | undefined;
   readonly isNew: boolean;
-  readonly faults: readonly PlacedError[];
+  readonly faults: readonly FieldPathError[];
   readonly session: SessionInfo;
 }
 
@@ -50,7 +50,7 @@ const secretsHint =
  */
 export function Composer({ text, onInput, running, isNew, faults, session }: ComposerProps): VNode {
   const container = useRef<HTMLDivElement>(null);
-  const [open, setOpen] = useState(isNew ? 'source' : '');
+  const [openCardId, setOpenCardId] = useState(isNew ? 'source' : '');
   // The last announcement for screen readers, and the `data-focus` of the element to focus with it.
   const [notice, setNotice] = useState({ text: '', focus: '' });
   const { change, error } = useChange(text, onInput);
@@ -67,22 +67,22 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
     return <Notice tone="warn" text={`The steps show when the text is one rule. ${why}`} />;
   }
   // Returns the values that expressions can read at one position of the rule, for use as suggestions.
-  const offersOf = (phase: keyof ComposerState['offers']) => findOffers(rule, names.products, phase);
+  const suggestionsFor = (phase: keyof ComposerState['suggestions']) => listSuggestions(rule, names.products, phase);
   const composer: ComposerState = {
     ...names,
     rule,
-    faults,
-    open,
-    setOpen,
+    errors: faults,
+    openCardId,
+    setOpenCardId,
     running: running && 'value' in parsedRunning ? { value: parsedRunning.value, tally: running.tally } : undefined,
-    offers: { event: offersOf('event'), window: offersOf('window'), action: offersOf('action') },
+    suggestions: { event: suggestionsFor('event'), window: suggestionsFor('window'), action: suggestionsFor('action') },
     announce: (words, focus) => setNotice({ text: words, focus }),
   };
   return (
     <ComposerContext.Provider value={composer}>
       <div ref={container} class="composer">
         <Notice text={error || names.error} />
-        {isNew && <TextField label="Name of the rule" of={rule.field('name')} hint="too-hot" isKept />}
+        {isNew && <TextField label="Name of the rule" of={rule.field('name')} hint="too-hot" keepsEmptyField />}
         <ol aria-label="Stages">
           <li>
             <SourceCard />
@@ -93,7 +93,7 @@ export function Composer({ text, onInput, running, isNew, faults, session }: Com
         </ol>
         <Actions />
         {rule.hasSecret && <p class="muted">{secretsHint}</p>}
-        {rule.namesBeside(fieldsWithCards).length > 0 && (
+        {rule.namesExcept(fieldsWithCards).length > 0 && (
           <div class="step-list" role="group" aria-label="Other fields">
             <h3>Other fields</h3>
             <OtherFields of={rule} known={fieldsWithCards} />
@@ -162,7 +162,7 @@ function Actions(): VNode {
         of={rule.field('parallel')}
         label="Actions side by side"
         add="Add action beside these"
-        isOffered={false}
+        showsIfEmpty={false}
       />
       <StepList id="steps" of={rule.field('steps')} label="Actions in order" add="Add action" />
       {!hasActions && !hasAlarm && <p class="muted">A rule needs an alarm or an action.</p>}
@@ -171,14 +171,14 @@ function Actions(): VNode {
         of={rule.field('escalate')}
         label="If nobody acknowledges the alarm"
         add="Add escalation"
-        isOffered={hasAlarm}
+        showsIfEmpty={hasAlarm}
       />
       <StepList
         id="onFailure"
         of={rule.field('onFailure')}
         label="If an action fails"
         add="Add action for a failure"
-        isOffered={hasActions}
+        showsIfEmpty={hasActions}
       />
     </>
   );
@@ -187,7 +187,7 @@ function Actions(): VNode {
 /** Shows the top-level actions of a rule. They have no order, unless the user moves them into `steps`. */
 function TopActions(): VNode | null {
   const composer = useComposer();
-  const { rule, setOpen, announce } = composer;
+  const { rule, setOpenCardId: setOpen, announce } = composer;
   const presentKinds = topLevelKinds.filter(({ name }) => rule.field(name).isGiven);
   if (presentKinds.length === 0) return null;
   const steps = rule.field('steps');

@@ -20,7 +20,7 @@ import {
   findCondition,
 } from './conditions.js';
 import { type Choice, Input, ReadOnlyField, LiteralInput, RemoveButton, Select } from './inputs.js';
-import type { Offers, Phase } from './sources.js';
+import type { Suggestions, Phase } from './sources.js';
 import type { YamlCursor } from './yaml-cursor.js';
 
 interface ConditionProps {
@@ -33,7 +33,7 @@ interface ConditionProps {
    */
   readonly phase: Phase;
   /** Message that describes the default behaviour without a condition. If undefined, the condition is required. */
-  readonly usual?: string;
+  readonly textIfEmpty?: string;
   /** The part of `of` to edit. Defaults to the whole value. */
   readonly part?: { readonly text: string; readonly set: (text: string | undefined) => void };
   /**
@@ -44,19 +44,19 @@ interface ConditionProps {
 }
 
 /** Returns the initial comparison of a new condition. */
-export function firstClause({ list, base, hasModel }: Offers): Clause {
+export function firstClause({ list, base: propertyPrefix, hasModel }: Suggestions): Clause {
   const [first] = list;
   // Compare the first suggested value. Without a product model, that may be arbitrary text such as the device id, which
   // is rarely what the user means. In that case, start with only the prefix, such as `value.properties.`, and let the
   // user type the name of a property.
   const hasUsefulDefault =
     first !== undefined && (hasModel || first.model?.type !== 'text' || first.model.oneOf !== undefined);
-  return hasUsefulDefault ? createClause(first.expression, first.model) : createClause(base, undefined);
+  return hasUsefulDefault ? createClause(first.expression, first.model) : createClause(propertyPrefix, undefined);
 }
 
 /** Returns the initial expression of a new condition. */
-export function firstCondition(offers: Offers, hasChecks = false): string {
-  return conditionToText({ join: '&&', clauses: [firstClause(offers)] }, hasChecks);
+export function firstCondition(offers: Suggestions, withPresenceChecks = false): string {
+  return conditionToText({ join: '&&', clauses: [firstClause(offers)] }, withPresenceChecks);
 }
 
 /** Edits a condition, either as rows of property, comparison and value, or as a free-form expression. */
@@ -67,12 +67,12 @@ export function ConditionField({ part, isGuarded = false, ...props }: ConditionP
 
 type PlainProps = ConditionProps & Required<Pick<ConditionProps, 'part' | 'isGuarded'>>;
 
-function PlainCondition({ label, phase, usual, part, isGuarded }: PlainProps): VNode {
-  const offers = useComposer().offers[phase];
+function PlainCondition({ label, phase, textIfEmpty, part, isGuarded }: PlainProps): VNode {
+  const offers = useComposer().suggestions[phase];
   const [prefersExpression, setPrefersExpression] = useState(false);
   const parsedCondition = findCondition(part.text);
   const condition = prefersExpression ? undefined : parsedCondition;
-  const set = (text: string): void => part.set(text === '' && usual !== undefined ? undefined : text);
+  const set = (text: string): void => part.set(text === '' && textIfEmpty !== undefined ? undefined : text);
   const change = (parts: Partial<Condition>): void =>
     set(conditionToText({ join: '&&', clauses: [], ...condition, ...parts }, !isGuarded));
   const clauses = condition?.clauses ?? [];
@@ -84,7 +84,7 @@ function PlainCondition({ label, phase, usual, part, isGuarded }: PlainProps): V
     <fieldset>
       <legend>{label}</legend>
       {condition === undefined && <ExpressionArea text={part.text} offers={offers} onInput={onExpressionInput} />}
-      {condition?.clauses.length === 0 && usual !== undefined && <p class="muted">{usual}</p>}
+      {condition?.clauses.length === 0 && textIfEmpty !== undefined && <p class="muted">{textIfEmpty}</p>}
       {clauses.length > 1 && (
         <Select
           label="What must hold"
@@ -138,10 +138,10 @@ function ClauseInputs({
   onInput,
 }: {
   clause: Clause;
-  offers: Offers;
+  offers: Suggestions;
   onInput: (clause: Clause) => void;
 }): VNode {
-  const { list, base, hasModel } = offers;
+  const { list, base: propertyPrefix, hasModel } = offers;
   const { field, comparison, literal } = clause;
   const modelOf = (name: string) => list.find(({ expression }) => expression === name)?.model;
   const model = modelOf(field);
@@ -153,22 +153,22 @@ function ClauseInputs({
     onInput(old === next ? { ...clause, field: name } : createClause(name, modelOf(name)));
   };
   // Without a product model, the drop-down has the choice "By its name", whose value is the bare prefix.
-  const isNameTypedByUser = !hasModel && field.startsWith(base) && !field.includes('[');
+  const isNameTypedByUser = !hasModel && field.startsWith(propertyPrefix) && !field.includes('[');
   const choices = list.map(({ expression, label }): Choice => [expression, label]);
   return (
     <>
       <Select
         label="Property"
-        value={isNameTypedByUser ? base : field}
-        choices={hasModel ? choices : [[base, 'By its name'], ...choices]}
+        value={isNameTypedByUser ? propertyPrefix : field}
+        choices={hasModel ? choices : [[propertyPrefix, 'By its name'], ...choices]}
         onInput={selectProperty}
       />
       {isNameTypedByUser && (
         <Input
           label="Name of the property"
           hint="temperature"
-          value={field.slice(base.length)}
-          onInput={(name) => onInput({ ...clause, field: base + name.replaceAll(/[^\w.]/g, '') })}
+          value={field.slice(propertyPrefix.length)}
+          onInput={(name) => onInput({ ...clause, field: propertyPrefix + name.replaceAll(/[^\w.]/g, '') })}
         />
       )}
       <Select
@@ -195,7 +195,7 @@ function ExpressionArea({
   onInput,
 }: {
   text: string;
-  offers: Offers;
+  offers: Suggestions;
   onInput: (text: string) => void;
 }): VNode {
   const id = useId();

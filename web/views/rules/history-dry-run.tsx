@@ -18,7 +18,7 @@ import { runToCharts } from './run-charts.js';
 interface CompletedRun {
   readonly run: PastRun;
   readonly text: string;
-  readonly only: { readonly devices?: readonly string[] };
+  readonly deviceFilter: { readonly devices?: readonly string[] };
 }
 
 /** Request timeout. It is longer than the time that a node allows for a run. */
@@ -48,7 +48,7 @@ export function HistoryDryRun({ text, session }: { text: string; session: Sessio
       input,
       AbortSignal.any([signal, AbortSignal.timeout(requestTimeoutMs)]),
     );
-    setCompleted({ run: resultToRun(result), text, only: deviceFilter });
+    setCompleted({ run: resultToRun(result), text, deviceFilter: deviceFilter });
   };
   const isOutdated = completed !== undefined && completed.text !== text;
   return (
@@ -91,21 +91,32 @@ function describeTruncation({ reachedMs, toMs }: PastRun): string {
 }
 
 function Summary({ run }: { run: PastRun }): VNode {
-  const { events, counts, points, edited, stored, notes } = run;
+  const {
+    events,
+    counts,
+    points: derivedReadingCount,
+    edited: editedRuleResult,
+    stored: storedRuleResult,
+    notes,
+  } = run;
   const compared = (['added', 'removed', 'changed', 'same'] as const).map(
     (difference) => `${numberToText(counts[difference])} ${difference}`,
   );
   const summary = [
     `Events: ${numberToText(events)}. Alarms: ${compared.join(', ')}.`,
-    points > 0 && `Derived readings: ${numberToText(points)}.`,
-    stored === undefined && 'No stored rule is compared.',
+    derivedReadingCount > 0 && `Derived readings: ${numberToText(derivedReadingCount)}.`,
+    storedRuleResult === undefined && 'No stored rule is compared.',
   ];
   const failure =
-    edited.lastError && `Failed: ${numberToText(edited.counters['failed'])}. Last error: ${edited.lastError.message}`;
+    editedRuleResult.lastError &&
+    `Failed: ${numberToText(editedRuleResult.counters['failed'])}. Last error: ${editedRuleResult.lastError.message}`;
   return (
     <>
       <Notice tone="info" text={summary.filter(Boolean).join(' ')} />
-      <Notice tone="warn" text={[describeTruncation(run), failure, edited.hint, ...notes].filter(Boolean).join('\n')} />
+      <Notice
+        tone="warn"
+        text={[describeTruncation(run), failure, editedRuleResult.hint, ...notes].filter(Boolean).join('\n')}
+      />
     </>
   );
 }
@@ -114,10 +125,10 @@ function Summary({ run }: { run: PastRun }): VNode {
  * A button that backfills the history with the readings that the rule derives. It uses the run's absolute times,
  * because a relative range such as `30d` has moved since.
  */
-function Backfill({ run: { rule, fromMs, toMs }, text, only }: CompletedRun): VNode {
+function Backfill({ run: { rule, fromMs, toMs }, text, deviceFilter }: CompletedRun): VNode {
   const [filled, setFilled] = useState<PastRun>();
   const fill = async (): Promise<void> => {
-    const input = { text, rule, from: fromMs, to: toMs, ...only };
+    const input = { text, rule, from: fromMs, to: toMs, ...deviceFilter };
     setFilled(resultToRun(await post('rules/fill', input, AbortSignal.timeout(requestTimeoutMs))));
   };
   const lines = filled && [

@@ -94,7 +94,7 @@ export function toChoices(values: readonly string[]): Choice[] {
 type TextProps = Omit<InputProps, 'value' | 'onInput'> & {
   readonly of: YamlCursor;
   /** If true, the field stays in the YAML when it is empty. */
-  readonly isKept?: boolean | undefined;
+  readonly keepsEmptyField?: boolean | undefined;
   /** If true, input that spells a number or a boolean is written to the YAML as one, without quotes. */
   readonly isNumber?: boolean | undefined;
 };
@@ -103,7 +103,7 @@ type TextProps = Omit<InputProps, 'value' | 'onInput'> & {
  * Edits a scalar field of the rule. An empty field is removed only on blur, so that it keeps its line in the YAML while
  * the user retypes it.
  */
-export function TextField({ of, isKept = false, isNumber = false, ...props }: TextProps): VNode {
+export function TextField({ of, keepsEmptyField = false, isNumber = false, ...props }: TextProps): VNode {
   // A text input cannot edit a map or a list.
   if (!of.isPlain) return <ReadOnlyField label={props.label} of={of} />;
   return (
@@ -112,7 +112,7 @@ export function TextField({ of, isKept = false, isNumber = false, ...props }: Te
       value={of.text}
       {...(of.hasSecret && { value: '', hint: 'Stored and hidden. Type to replace it.' })}
       onInput={(typed) => of.set(isNumber ? toScalar(typed) : typed)}
-      onLeave={() => !isKept && of.value === '' && of.set(undefined)}
+      onLeave={() => !keepsEmptyField && of.value === '' && of.set(undefined)}
     />
   );
 }
@@ -122,7 +122,7 @@ export function TextField({ of, isKept = false, isNumber = false, ...props }: Te
  * the incoming event, after the window, or in an action.
  */
 export function ExpressionField({ phase, ...props }: TextProps & { phase: Phase }): VNode {
-  const suggestions = useComposer().offers[phase].list.map(({ expression }) => expression);
+  const suggestions = useComposer().suggestions[phase].list.map(({ expression }) => expression);
   return <TextField isCode isNumber suggestions={suggestions} {...props} />;
 }
 
@@ -154,7 +154,7 @@ export function ReadOnlyField({ label, of }: { label: string; of: YamlCursor }):
 export function OtherFields({ of, known }: { of: YamlCursor; known: readonly string[] }): VNode {
   return (
     <>
-      {of.namesBeside(known).map((name) => (
+      {of.namesExcept(known).map((name) => (
         <ReadOnlyField key={name} label={name} of={of.entry(name)} />
       ))}
     </>
@@ -230,12 +230,12 @@ interface EntriesProps {
   readonly noun: string;
   readonly of: YamlCursor;
   /** Initial name and value of a new entry. */
-  readonly added: readonly [string, unknown];
+  readonly newEntry: readonly [string, unknown];
   readonly children: (entry: YamlCursor) => ComponentChildren;
 }
 
 /** Edits a map whose keys the user chooses. */
-export function Entries({ label, noun, of, added: [baseName, value], children }: EntriesProps): VNode {
+export function Entries({ label, noun, of, newEntry: [baseName, value], children }: EntriesProps): VNode {
   const { names } = of;
   if (of.text !== '' && !of.isMap) return <ExpressionField label={label} of={of} phase="action" isWide />;
   const unusedName =
@@ -277,7 +277,13 @@ export function StringListField({ label, of, hint }: { label: string; of: YamlCu
     <>
       {items.map((item, index) => (
         <div key={index} class="line">
-          <TextField label={index === 0 ? label : `${label} ${index + 1}`} of={item} hint={hint} isKept isCode />
+          <TextField
+            label={index === 0 ? label : `${label} ${index + 1}`}
+            of={item}
+            hint={hint}
+            keepsEmptyField
+            isCode
+          />
           {items.length > 1 && <RemoveButton what={`${label} ${index + 1}`} run={() => of.removeItem(index)} />}
           {index === items.length - 1 && <button onClick={() => of.append('')}>Add another</button>}
         </div>

@@ -105,14 +105,23 @@ function FromStream({ setLines }: { setLines: (lines: string) => void }): VNode 
   );
 }
 
-function Result({ result: { activity, isCut, rules }, isOld }: { result: TrialResult; isOld: boolean }): VNode {
+function Result({
+  result: { activity, isCut: isTruncated, rules },
+  isOld: hasTextChanged,
+}: {
+  result: TrialResult;
+  isOld: boolean;
+}): VNode {
   const count = (name: string): number => sumOf(rules, ({ counters }) => counters[name]);
   const rows = activity.flatMap(toRows);
-  const truncationNote = isCut || rows.length > shownMax ? ` The first ${shownMax} steps are shown.` : '';
+  const truncationNote = isTruncated || rows.length > shownMax ? ` The first ${shownMax} steps are shown.` : '';
   const summary = `Events: ${count('in')}. Matched: ${count('matched')}. Outputs: ${activity.filter(({ kind }) => kind === 'output').length}. Failed: ${count('failed')}.${truncationNote}`;
   return (
     <>
-      <Notice tone={isOld ? 'warn' : 'info'} text={isOld ? 'The text has changed since this dry run.' : summary} />
+      <Notice
+        tone={hasTextChanged ? 'warn' : 'info'}
+        text={hasTextChanged ? 'The text has changed since this dry run.' : summary}
+      />
       <Table
         name="Result of the dry run"
         rows={rows.slice(0, shownMax)}

@@ -11,7 +11,7 @@ import { Card, Code, Notice } from '../../ui/basics.js';
 import { Apply, Editor, useDraft } from '../../ui/editor.js';
 import { withTenant } from '../resources/resource-form.js';
 import { Composer } from './composer.js';
-import type { PlacedError } from './composer-context.js';
+import type { FieldPathError } from './composer-context.js';
 import { HistoryDryRun } from './history-dry-run.js';
 import { type LiveTally, useLiveTally } from './live-tally.js';
 import { findMissingPrompt } from './rule-guard.js';
@@ -40,12 +40,14 @@ interface RuleEditorProps {
 export function RuleEditor({ rule, product = '', file, session }: RuleEditorProps): VNode {
   const { name, text: stored, from: storedFrom } = rule ?? { name: '', text: createText(product), from: [] };
   const initialText = useMemo(() => withTenant(`rule/${name}`, stored), [name, stored]);
-  const [text, setText, began] = useDraft(session.user, `rules ${name} ${product}`, initialText, stored);
+  const [text, setText, textAtFirstEdit] = useDraft(session.user, `rules ${name} ${product}`, initialText, stored);
   const schema = useKindSchema('rule');
   // Nodes do not offer live validation, or a dry run on given events, to the users of a tenant. Those users see the
   // errors when they review the change before applying it.
   const mayDryRun = session.tenant === undefined;
-  const { faults, placed, lines, error } = useCheck(mayDryRun && text !== initialText ? text : undefined);
+  const { faults, errorsWithPath, messages, error } = useValidation(
+    mayDryRun && text !== initialText ? text : undefined,
+  );
   const live = useLiveTally(name, stored);
   const from = useMemo(() => findPatterns(text), [text]);
   const finish = (id?: string): void => {
@@ -62,7 +64,7 @@ export function RuleEditor({ rule, product = '', file, session }: RuleEditorProp
             onInput={setText}
             running={live.sinceMs === undefined ? undefined : { text: stored, tally: live.tally }}
             isNew={rule === undefined}
-            faults={placed}
+            faults={errorsWithPath}
             session={session}
           />
         </Card>
@@ -79,14 +81,14 @@ export function RuleEditor({ rule, product = '', file, session }: RuleEditorProp
           />
           {(error !== '' || faults.length > 0) && (
             <footer>
-              <Notice text={error || lines.join('\n')} />
+              <Notice text={error || messages.join('\n')} />
             </footer>
           )}
           {file === undefined ? (
             <Apply
               area="rules"
               text={text}
-              began={rule === undefined ? { id: '', text: '' } : { id: `rule/${name}`, text: began }}
+              original={rule === undefined ? { id: '', text: '' } : { id: `rule/${name}`, text: textAtFirstEdit }}
               onDone={finish}
             />
           ) : (
@@ -127,17 +129,17 @@ function errorToLines({ line, expected, found, example }: RuleCheck['faults'][nu
 interface ValidationResult {
   readonly faults: RuleCheck['faults'];
   /** The first errors with the paths of their fields, so that the composer can show each on its card. */
-  readonly placed: readonly PlacedError[];
+  readonly errorsWithPath: readonly FieldPathError[];
   /** The errors as messages to show below the editor. */
-  readonly lines: readonly string[];
+  readonly messages: readonly string[];
   readonly error: string;
 }
 
-const noErrors: ValidationResult = { faults: [], placed: [], lines: [], error: '' };
+const noErrors: ValidationResult = { faults: [], errorsWithPath: [], messages: [], error: '' };
 
 function locateErrors(text: string, errors: RuleCheck['faults']): ValidationResult {
   const read = readYaml(text);
-  if ('error' in read) return { ...noErrors, faults: errors, lines: errors.map(errorToLines) };
+  if ('error' in read) return { ...noErrors, faults: errors, messages: errors.map(errorToLines) };
   const rule = new YamlCursor(read.value, () => undefined);
   const locatedErrors = errors.slice(0, 20).map(({ line, column, expected, found }) => {
     const path = pathInYaml(text, line, column);
@@ -145,15 +147,15 @@ function locateErrors(text: string, errors: RuleCheck['faults']): ValidationResu
     const missing = findMissingPrompt(rule, path);
     return { path, missing, text: missing ?? `Expected ${expected}, found ${found}.` };
   });
-  const lines = errors.map((error, index) => {
+  const messages = errors.map((error, index) => {
     const missing = locatedErrors[index]?.missing;
     return missing === undefined ? errorToLines(error) : `Line ${error.line}: ${missing}`;
   });
-  return { faults: errors, placed: locatedErrors, lines, error: '' };
+  return { faults: errors, errorsWithPath: locatedErrors, messages, error: '' };
 }
 
 /** Has a node validate the text whenever the user pauses typing. */
-function useCheck(text: string | undefined): ValidationResult {
+function useValidation(text: string | undefined): ValidationResult {
   const [checked, setChecked] = useState(noErrors);
   useEffect(() => {
     if (text === undefined) return setChecked(noErrors);

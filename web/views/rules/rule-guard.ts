@@ -25,27 +25,27 @@ export function updateGuard(before: string, after: string): string {
   // `where`, and from then on counts as part of the user's condition.
   if (areInputsUnchanged || !where.isPlain || findCondition(inputsOf(rule).raise) === undefined) return after;
   const [oldGuard, guard] = [guardOf(old), guardOf(rule)];
-  const own = stripGuard(where.text, oldGuard) ?? stripGuard(where.text, guard) ?? where.text;
-  where.set(joinGuard(guard, own) || undefined);
+  const userCondition = stripGuard(where.text, oldGuard) ?? stripGuard(where.text, guard) ?? where.text;
+  where.set(joinGuard(guard, userCondition) || undefined);
   return text;
 }
 
 /** Returns the user's own part of `where`, without the guard. */
-export function ownCondition(rule: YamlCursor): string {
+export function userConditionOf(rule: YamlCursor): string {
   const { text } = rule.field('where');
   return stripGuard(text, guardOf(rule)) ?? text;
 }
 
 /** Whether `where` contains more than the guard. */
-export function hasOwnCondition(rule: YamlCursor): boolean {
+export function hasUserCondition(rule: YamlCursor): boolean {
   const where = rule.field('where');
-  return where.isGiven && (where.text === '' || ownCondition(rule) !== '');
+  return where.isGiven && (where.text === '' || userConditionOf(rule) !== '');
 }
 
 /** Sets the user's part of `where`, and preserves the guard if there is one. */
-export function setOwnCondition(rule: YamlCursor, own: string | undefined): void {
+export function setUserCondition(rule: YamlCursor, userCondition: string | undefined): void {
   const [where, guard] = [rule.field('where'), guardOf(rule)];
-  where.set(stripGuard(where.text, guard) === undefined ? own : joinGuard(guard, own ?? ''));
+  where.set(stripGuard(where.text, guard) === undefined ? userCondition : joinGuard(guard, userCondition ?? ''));
 }
 
 /**
@@ -56,7 +56,7 @@ export function findMissingPrompt(rule: YamlCursor, path: Path): string | undefi
   const isCondition = /^(?:where|having|raise|clear|if)$/.test(String(path.at(-1))) || path.at(-2) === 'severity';
   const cursor = path.reduce((outer, name) => outer.entry(name), rule);
   if (!isCondition || typeof cursor.value !== 'string') return undefined;
-  const clauses = findCondition(path.join() === 'where' ? ownCondition(rule) : cursor.text)?.clauses;
+  const clauses = findCondition(path.join() === 'where' ? userConditionOf(rule) : cursor.text)?.clauses;
   if (cursor.text === '') return 'Add a comparison.';
   if (clauses?.some(({ field }) => field.endsWith('.')) === true) return 'Type the name of the property.';
   return clauses?.every(isComplete) === false ? 'Type the value to compare with.' : undefined;
@@ -98,9 +98,9 @@ function guardOf(rule: YamlCursor): string {
   return [...new Set([...windowChecks, ...alarmChecks])].join(' && ');
 }
 
-function joinGuard(guard: string, own: string): string {
-  if (guard === '' || own === '') return guard || own;
-  return `${guard} && ${needsBrackets(own) ? `(${own})` : own}`;
+function joinGuard(guard: string, userCondition: string): string {
+  if (guard === '' || userCondition === '') return guard || userCondition;
+  return `${guard} && ${needsBrackets(userCondition) ? `(${userCondition})` : userCondition}`;
 }
 
 /** Returns the part of `where` after the guard, or `undefined` if `where` does not begin with the guard. */

@@ -78,7 +78,7 @@ function SourceForm(): VNode {
         choices={hasTotal ? kinds.filter(([kind]) => kind === 'message/property/report' || kind === 'topic') : kinds}
         onInput={selectSourceKind}
       />
-      {at.isGiven && <TextField label="Times (cron)" of={at} suggestions={schedules} isKept isCode />}
+      {at.isGiven && <TextField label="Times (cron)" of={at} suggestions={schedules} keepsEmptyField isCode />}
       {(at.isGiven || rule.field('timeZone').isGiven) && (
         <TextField
           label="Time zone"

@@ -78,15 +78,15 @@ export function defaultKeyOf(from: unknown): string | undefined {
 }
 
 /** A value that an expression can read, offered to the user as a suggestion. */
-export interface Offer {
+export interface Suggestion {
   readonly expression: string;
   readonly label: string;
   readonly model: ValueModel | undefined;
 }
 
 /** The values that the expressions of one phase can read. */
-export interface Offers {
-  readonly list: readonly Offer[];
+export interface Suggestions {
+  readonly list: readonly Suggestion[];
   /** Prefix for a field name that the user types, such as `value.properties.`. */
   readonly base: string;
   /** False if no model describes the event, so it may have fields that are not in `list`. */
@@ -99,68 +99,76 @@ export interface Offers {
  */
 export type Phase = 'event' | 'window' | 'action';
 
-const offersMax = 500;
+const fieldSuggestionsMax = 500;
 const textModel = { type: 'text' } as const;
 
 /** Returns the values that a rule can read in a phase, the most useful first. */
-export function findOffers(rule: YamlCursor, products: readonly ProductModel[], phase: Phase): Offers {
+export function listSuggestions(rule: YamlCursor, products: readonly ProductModel[], phase: Phase): Suggestions {
   const total = rule.field('total');
-  const { base, own } = total.isGiven ? findTotalFields(total) : findEventFields(rule.field('from'), products);
+  const { base, declaredFields } = total.isGiven
+    ? findTotalFields(total)
+    : findEventFields(rule.field('from'), products);
   const captures = capturesOf(eventPatternsOf(rule)).map((name) =>
-    toOffer(name, name === 'device' ? 'Device id' : name, textModel),
+    toSuggestion(name, name === 'device' ? 'Device id' : name, textModel),
   );
   const list = [
     ...(phase === 'event' ? [] : aggregatesOf(rule)),
-    ...own.slice(0, offersMax),
-    ...(phase === 'action' && rule.field('alarm').isGiven ? alarmOffers : []),
+    ...declaredFields.slice(0, fieldSuggestionsMax),
+    ...(phase === 'action' && rule.field('alarm').isGiven ? alarmSuggestions : []),
     ...captures,
   ];
-  return { list, base: `${base}.`, hasModel: own.length > 0 };
+  return { list, base: `${base}.`, hasModel: declaredFields.length > 0 };
 }
 
-function findTotalFields(total: YamlCursor): { base: string; own: Offer[] } {
+function findTotalFields(total: YamlCursor): { base: string; declaredFields: Suggestion[] } {
   const models = total.field('properties').names.map((name) => [name, { type: 'number' }] as const);
-  return { base: 'value.properties', own: fieldsToOffers('value.properties', '', Object.fromEntries(models)) };
+  return {
+    base: 'value.properties',
+    declaredFields: fieldsToSuggestions('value.properties', '', Object.fromEntries(models)),
+  };
 }
 
 /**
  * Returns the expression under which an event has its fields, such as `value.properties`, and a suggestion for each
  * field that the product's model declares. A model is only used if the rule has a single pattern.
  */
-function findEventFields(from: YamlCursor, products: readonly ProductModel[]): { base: string; own: Offer[] } {
+function findEventFields(
+  from: YamlCursor,
+  products: readonly ProductModel[],
+): { base: string; declaredFields: Suggestion[] } {
   const [first = '', ...others] = from.items.map((item) => item.text);
   const [, product = '', suffix = ''] = /^\/device\/([^/]+)\/[^/]+\/message\/(.*)/.exec(first) ?? [];
-  if (suffix === '') return { base: 'value', own: [] };
+  if (suffix === '') return { base: 'value', declaredFields: [] };
   const model = others.length === 0 ? products.find(({ name }) => name === segmentToName(product)) : undefined;
   if (!suffix.startsWith('event/')) {
-    return { base: 'value.properties', own: fieldsToOffers('value.properties', '', model?.properties) };
+    return { base: 'value.properties', declaredFields: fieldsToSuggestions('value.properties', '', model?.properties) };
   }
   const data = model?.events?.[segmentToName(suffix.slice('event/'.length))]?.data;
-  return { base: 'value.data', own: data === undefined ? [] : modelToOffers('value.data', '', data) };
+  return { base: 'value.data', declaredFields: data === undefined ? [] : modelToSuggestions('value.data', '', data) };
 }
 
-const alarmOffers = [
-  toOffer('alarm.change', 'Change of the alarm', {
+const alarmSuggestions = [
+  toSuggestion('alarm.change', 'Change of the alarm', {
     type: 'text',
     oneOf: ['raised', 'cleared', 'repeated', 'escalated', 'severity', 'seen'],
   }),
-  toOffer('alarm.active', 'Alarm active', { type: 'boolean' }),
-  toOffer('alarm.severity', 'Severity of the alarm', { type: 'text', oneOf: alarmSeverities }),
+  toSuggestion('alarm.active', 'Alarm active', { type: 'boolean' }),
+  toSuggestion('alarm.severity', 'Severity of the alarm', { type: 'text', oneOf: alarmSeverities }),
 ];
 
-function aggregatesOf(rule: YamlCursor): Offer[] {
+function aggregatesOf(rule: YamlCursor): Suggestion[] {
   if (!rule.field('window').isGiven) return [];
   const aggregate = rule.field('aggregate');
   return (aggregate.isGiven ? aggregate.names : ['count']).map((name) => {
     const isNumber = !/^(?:first|last|distinct|collect)$/.test(aggregate.entry(name).names[0] ?? '');
-    return toOffer(name, `${name} (window)`, isNumber ? { type: 'number' } : undefined);
+    return toSuggestion(name, `${name} (window)`, isNumber ? { type: 'number' } : undefined);
   });
 }
 
-function fieldsToOffers(base: string, labelPrefix: string, fields: ValueModel['fields'] = {}): Offer[] {
+function fieldsToSuggestions(base: string, labelPrefix: string, fields: ValueModel['fields'] = {}): Suggestion[] {
   return Object.entries(fields).flatMap(([name, model]) => {
     const isIdentifier = /^[A-Za-z_]\w*$/.test(name) && !/^(?:in|true|false|null)$/.test(name);
-    return modelToOffers(
+    return modelToSuggestions(
       isIdentifier ? `${base}.${name}` : `${base}[${JSON.stringify(name)}]`,
       labelPrefix + (model.title ?? name),
       model,
@@ -168,23 +176,23 @@ function fieldsToOffers(base: string, labelPrefix: string, fields: ValueModel['f
   });
 }
 
-function modelToOffers(expression: string, label: string, model: ValueModel): Offer[] {
-  if (model.fields !== undefined) return fieldsToOffers(expression, label && `${label} › `, model.fields);
-  return [toOffer(expression, label || 'Data of the event', model)];
+function modelToSuggestions(expression: string, label: string, model: ValueModel): Suggestion[] {
+  if (model.fields !== undefined) return fieldsToSuggestions(expression, label && `${label} › `, model.fields);
+  return [toSuggestion(expression, label || 'Data of the event', model)];
 }
 
-function toOffer(expression: string, label: string, model: ValueModel | undefined): Offer {
+function toSuggestion(expression: string, label: string, model: ValueModel | undefined): Suggestion {
   return { expression, label, model };
 }
 
 /** Describes a simple condition in words. Returns any other expression unchanged. */
-export function conditionToWords(expression: string, { list, base }: Offers): string {
+export function conditionToWords(expression: string, { list, base }: Suggestions): string {
   const condition = findCondition(expression);
   const words = condition?.clauses.map(({ field, comparison, literal }) => {
-    const offer = list.find((one) => one.expression === field);
+    const suggestion = list.find((one) => one.expression === field);
     const verb = Object.entries(comparisons).find(([sign]) => sign === comparison)?.[1];
-    const value = comparison === 'has' ? [] : [literalToTyped(literal) || '…', unitOf(offer?.model) ?? []].flat();
-    return [offer?.label ?? field.replace(base, ''), verb, ...value].join(' ');
+    const value = comparison === 'has' ? [] : [literalToTyped(literal) || '…', unitOf(suggestion?.model) ?? []].flat();
+    return [suggestion?.label ?? field.replace(base, ''), verb, ...value].join(' ');
   });
   return words?.join(condition?.join === '||' ? ' or ' : ' and ') ?? expression;
 }

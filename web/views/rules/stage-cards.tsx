@@ -12,7 +12,7 @@ import { valueAt } from '../../forms/yaml-edit.js';
 import { type ComposerState, useComposer } from './composer-context.js';
 import { ConditionField, firstCondition } from './condition-field.js';
 import { RemoveButton } from './inputs.js';
-import { hasOwnCondition, ownCondition, setOwnCondition } from './rule-guard.js';
+import { hasUserCondition, userConditionOf, setUserCondition } from './rule-guard.js';
 import { conditionToWords, eventPatternsOf, defaultKeyOf } from './sources.js';
 import { YamlCursor, valueToLine } from './yaml-cursor.js';
 import { AlarmForm, firstAggregate, OutputForm, TotalForm, WindowForm } from './stage-forms.js';
@@ -54,8 +54,8 @@ export const stageKinds: readonly StageKind[] = [
     tone: 'warn',
     fields: ['where'],
     Form: WhereForm,
-    create: ({ rule, offers }) => setOwnCondition(rule, firstCondition(offers.event, true)),
-    describe: ({ rule, offers }) => conditionToWords(ownCondition(rule), offers.event),
+    create: ({ rule, suggestions: offers }) => setUserCondition(rule, firstCondition(offers.event, true)),
+    describe: ({ rule, suggestions: offers }) => conditionToWords(userConditionOf(rule), offers.event),
   },
   {
     id: 'window',
@@ -64,8 +64,8 @@ export const stageKinds: readonly StageKind[] = [
     fields: ['window', 'aggregate', 'having'],
     hasState: true,
     Form: WindowForm,
-    create: ({ rule, offers }) => addWindow(rule, firstAggregate(offers.event)),
-    describe: ({ rule, offers }) =>
+    create: ({ rule, suggestions: offers }) => addWindow(rule, firstAggregate(offers.event)),
+    describe: ({ rule, suggestions: offers }) =>
       joinWords([
         describeWindow(rule.field('window')),
         rule.field('aggregate').names.join(', '),
@@ -79,7 +79,7 @@ export const stageKinds: readonly StageKind[] = [
     fields: ['alarm'],
     hasState: true,
     Form: AlarmForm,
-    create: ({ rule, offers }) => rule.field('alarm').set({ raise: firstCondition(offers.window) }),
+    create: ({ rule, suggestions: offers }) => rule.field('alarm').set({ raise: firstCondition(offers.window) }),
     describe: describeAlarm,
   },
   {
@@ -88,7 +88,7 @@ export const stageKinds: readonly StageKind[] = [
     tone: 'info',
     fields: ['select', 'every'],
     Form: OutputForm,
-    create: ({ rule, offers: { action } }) => {
+    create: ({ rule, suggestions: { action } }) => {
       const expression = action.list[0]?.expression ?? 'value';
       rule.field('select').set({ [/\w+$/.exec(expression)?.[0] ?? 'field']: expression });
     },
@@ -101,7 +101,7 @@ export const stageKinds: readonly StageKind[] = [
 
 function WhereForm(): VNode {
   const { rule } = useComposer();
-  const part = { text: ownCondition(rule), set: (text: string | undefined) => setOwnCondition(rule, text) };
+  const part = { text: userConditionOf(rule), set: (text: string | undefined) => setUserCondition(rule, text) };
   return <ConditionField label="Continue only if" of={rule.field('where')} part={part} phase="event" />;
 }
 
@@ -116,7 +116,7 @@ function describeWindow(window: YamlCursor): string {
   ]);
 }
 
-function describeAlarm({ rule, offers }: ComposerState): string {
+function describeAlarm({ rule, suggestions: offers }: ComposerState): string {
   const alarm = rule.field('alarm');
   const text = (name: string): string => alarm.field(name).text;
   return joinWords([
@@ -137,7 +137,7 @@ const lastEventWarning =
 /** The card of a stage or, if the rule does not have the stage, the button that adds it. */
 export function StageItem({ kind }: { kind: StageKind }): VNode | null {
   const composer = useComposer();
-  const { rule, open, setOpen, announce } = composer;
+  const { rule, openCardId: open, setOpenCardId: setOpen, announce } = composer;
   const { id, title, tone, Form } = kind;
   const fields = kind.fields.map((name) => rule.field(name));
   const noun = title.toLowerCase();
@@ -149,12 +149,12 @@ export function StageItem({ kind }: { kind: StageKind }): VNode | null {
   };
   const remove = (): void => {
     if (id === 'window') detachAlarmFromWindow(rule);
-    if (id === 'where') setOwnCondition(rule, undefined);
+    if (id === 'where') setUserCondition(rule, undefined);
     else for (const field of fields) field.set(undefined);
     setOpen('');
     announce(`The ${noun} is removed.`, id);
   };
-  const isShown = id === 'where' ? hasOwnCondition(rule) : fields.some(({ isGiven }) => isGiven);
+  const isShown = id === 'where' ? hasUserCondition(rule) : fields.some(({ isGiven }) => isGiven);
   if (open !== id && !isShown) {
     // A rule with a schedule (`at`) has no incoming events, so it is not offered a window or an alarm.
     return kind.create === undefined || (kind.hasState && rule.field('at').isGiven) ? null : (

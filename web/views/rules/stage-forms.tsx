@@ -5,7 +5,7 @@
  * result.
  *
  * Each input is bound by its `of` prop to a `YamlCursor`, which reads and edits one field of the rule's YAML text.
- * Emptying an input normally removes its field, which `isKept` prevents. For expressions, the composer suggests the
+ * Emptying an input normally removes its field, which `keepsEmptyField` prevents. For expressions, the composer suggests the
  * values that they can read at their position in the rule.
  */
 import type { VNode } from 'preact';
@@ -14,8 +14,8 @@ import { useComposer } from './composer-context.js';
 import { ConditionField, firstCondition } from './condition-field.js';
 import { isNumeric } from './conditions.js';
 import { type Choice, Entries, ExpressionField, Input, OtherFields, Select, TextField, toChoices } from './inputs.js';
-import { hasOwnCondition } from './rule-guard.js';
-import type { Offers } from './sources.js';
+import { hasUserCondition } from './rule-guard.js';
+import type { Suggestions } from './sources.js';
 import type { YamlCursor } from './yaml-cursor.js';
 
 const durationSuggestions = ['30s', '1m', '5m', '15m', '1h', '1d'];
@@ -28,9 +28,9 @@ const windowKinds: readonly Choice[] = [
 const initialWindows: Readonly<Record<string, unknown>> = { size: '5m', count: { count: 20 }, idle: { idle: '30s' } };
 
 /** Returns the name and definition of the initial aggregate of a new window. */
-export function firstAggregate({ list }: Offers): readonly [string, unknown] {
-  const numericOffer = list.find(({ model }) => isNumeric(model));
-  return numericOffer === undefined ? ['count', 'count'] : ['average', { avg: numericOffer.expression }];
+export function firstAggregate({ list }: Suggestions): readonly [string, unknown] {
+  const numericSuggestion = list.find(({ model }) => isNumeric(model));
+  return numericSuggestion === undefined ? ['count', 'count'] : ['average', { avg: numericSuggestion.expression }];
 }
 
 /** Form of the `total` stage: what it computes, and over which devices. */
@@ -46,7 +46,7 @@ export function TotalForm(): VNode {
         hint="No limit"
       />
       <TextField label="A total every" of={total.field('every')} suggestions={durationSuggestions} hint="10s" />
-      <Entries label="It computes" noun="result" of={total.field('properties')} added={['sum', { sum: '' }]}>
+      <Entries label="It computes" noun="result" of={total.field('properties')} newEntry={['sum', { sum: '' }]}>
         {(entry) => <TotalInputs of={entry} />}
       </Entries>
       <OtherFields of={total} known={['byLabel', 'maxAge', 'every', 'properties']} />
@@ -62,21 +62,21 @@ function TotalInputs({ of }: { of: YamlCursor }): VNode {
   return (
     <>
       <Select label="Function" value={kind} choices={totalKinds} onInput={(one) => of.set({ [one]: path.text })} />
-      <TextField label="Of the property" of={path} isKept isCode />
+      <TextField label="Of the property" of={path} keepsEmptyField isCode />
     </>
   );
 }
 
 /** Form of the `window` stage: when a window ends, and what it computes. */
 export function WindowForm(): VNode {
-  const { rule, offers } = useComposer();
+  const { rule, suggestions: offers } = useComposer();
   const window = rule.field('window');
   const kind = window.isMap ? (['size', 'count'].find((name) => window.field(name).isGiven) ?? 'idle') : 'size';
   /**
    * Creates the input for an option of a window with a fixed `size`. Such a window may be written as a plain duration,
    * as in `window: 5m`. Typing an option expands that to a map.
    */
-  const besideSize = (label: string, name: string, hint: string): VNode => (
+  const sizeOptionInput = (label: string, name: string, hint: string): VNode => (
     <Input
       label={label}
       hint={hint}
@@ -100,23 +100,28 @@ export function WindowForm(): VNode {
             label="Length"
             of={window.isMap ? window.field('size') : window}
             suggestions={durationSuggestions}
-            isKept
+            keepsEmptyField
           />
-          {besideSize('A result every', 'every', 'Its length')}
-          {besideSize('Time zone', 'timeZone', rule.field('timeZone').text || 'UTC')}
+          {sizeOptionInput('A result every', 'every', 'Its length')}
+          {sizeOptionInput('Time zone', 'timeZone', rule.field('timeZone').text || 'UTC')}
         </>
       ) : (
         <>
-          {kind === 'count' && <TextField label="Events" of={window.field('count')} isNumber isKept />}
+          {kind === 'count' && <TextField label="Events" of={window.field('count')} isNumber keepsEmptyField />}
           <TextField label="Pause" of={window.field('idle')} suggestions={durationSuggestions} hint="1h" />
           <TextField label="At the latest after" of={window.field('max')} suggestions={durationSuggestions} />
         </>
       )}
       <OtherFields of={window} known={kind === 'size' ? ['size', 'every', 'timeZone'] : ['count', 'idle', 'max']} />
-      <Entries label="It computes" noun="result" of={rule.field('aggregate')} added={firstAggregate(offers.event)}>
+      <Entries label="It computes" noun="result" of={rule.field('aggregate')} newEntry={firstAggregate(offers.event)}>
         {(entry) => <AggregateInputs of={entry} />}
       </Entries>
-      <ConditionField label="Continue only if" of={rule.field('having')} phase="window" usual="Every window passes." />
+      <ConditionField
+        label="Continue only if"
+        of={rule.field('having')}
+        phase="window"
+        textIfEmpty="Every window passes."
+      />
     </>
   );
 }
@@ -140,7 +145,7 @@ const aggregateFunctions: readonly Choice[] = Object.entries({
  * the latter `events`, to distinguish it from the function `count`.
  */
 function AggregateInputs({ of }: { of: YamlCursor }): VNode {
-  const { list, hasModel } = useComposer().offers.event;
+  const { list, hasModel } = useComposer().suggestions.event;
   const kind = of.names[0] ?? 'events';
   const input = of.entry(kind);
   const selectFunction = (one: string): void =>
@@ -157,7 +162,7 @@ function AggregateInputs({ of }: { of: YamlCursor }): VNode {
             onInput={(expression) => input.set(expression)}
           />
         ) : (
-          <ExpressionField label="Of" of={input} phase="event" hint="value.properties.power" isKept />
+          <ExpressionField label="Of" of={input} phase="event" hint="value.properties.power" keepsEmptyField />
         ))}
     </>
   );
@@ -171,7 +176,7 @@ const alarmKinds: readonly Choice[] = [
 
 /** Form of the `alarm` stage: what raises and clears the alarm. */
 export function AlarmForm(): VNode {
-  const { rule, offers } = useComposer();
+  const { rule, suggestions: offers } = useComposer();
   const alarm = rule.field('alarm');
   const kind = ['silent', 'times'].find((name) => alarm.field(name).isGiven) ?? 'raise';
   const selectAlarmKind = (one: string): void => {
@@ -192,7 +197,7 @@ export function AlarmForm(): VNode {
       of={alarm.field(name)}
       hint={hint}
       suggestions={durationSuggestions}
-      isKept={hint === undefined}
+      keepsEmptyField={hint === undefined}
     />
   );
   return (
@@ -202,16 +207,16 @@ export function AlarmForm(): VNode {
       {kind !== 'silent' && <ConditionField label="Raise when" of={alarm.field('raise')} phase="window" isGuarded />}
       {kind === 'raise' && durationField('It must hold for', 'for', 'No time')}
       {kind === 'silent' && durationField('Time without an event', 'silent')}
-      {kind === 'times' && <TextField label="How often" of={alarm.field('times')} isNumber isKept />}
+      {kind === 'times' && <TextField label="How often" of={alarm.field('times')} isNumber keepsEmptyField />}
       {kind === 'times' && durationField('Within', 'within')}
       {durationField('Remind every', 'repeat', 'Never')}
       <ConditionField
         label="Clear when"
         of={alarm.field('clear')}
         phase="window"
-        usual="It clears when its cause has ended."
+        textIfEmpty="It clears when its cause has ended."
       />
-      {kind === 'raise' && hasOwnCondition(rule) && !rule.field('window').isGiven && (
+      {kind === 'raise' && hasUserCondition(rule) && !rule.field('window').isGiven && (
         <p class="muted whole">
           An event that the condition above stops cannot clear the alarm. Let normal values pass it.
         </p>
@@ -222,7 +227,7 @@ export function AlarmForm(): VNode {
 }
 
 function SeverityInputs({ of }: { of: YamlCursor }): VNode {
-  const { offers } = useComposer();
+  const { suggestions: offers } = useComposer();
   return (
     <>
       <Select
@@ -238,7 +243,7 @@ function SeverityInputs({ of }: { of: YamlCursor }): VNode {
             label={`Severity ${name} when`}
             of={of.field(name)}
             phase="window"
-            usual="Not used."
+            textIfEmpty="Not used."
           />
         ))}
     </>
@@ -247,11 +252,11 @@ function SeverityInputs({ of }: { of: YamlCursor }): VNode {
 
 /** Edits a map of expressions that an action sends. */
 export function ValuesField({ label, of }: { label: string; of: YamlCursor }): VNode {
-  const [first] = useComposer().offers.action.list;
+  const [first] = useComposer().suggestions.action.list;
   const name = /\w+$/.exec(first?.expression ?? '')?.[0] ?? 'field';
   return (
-    <Entries label={label} noun="field" of={of} added={[name, first?.expression ?? 'value']}>
-      {(entry) => <ExpressionField label="Expression" of={entry} phase="action" isKept />}
+    <Entries label={label} noun="field" of={of} newEntry={[name, first?.expression ?? 'value']}>
+      {(entry) => <ExpressionField label="Expression" of={entry} phase="action" keepsEmptyField />}
     </Entries>
   );
 }

@@ -42,7 +42,7 @@ export function StepCard({
   below,
   children,
 }: StepCardProps): VNode {
-  const { open, setOpen, faults } = useComposer();
+  const { openCardId: open, setOpenCardId: setOpen, errors: faults } = useComposer();
   const isOpen = open === id;
   // An error belongs to this card if its path is inside one of `fields`, but not inside a nested step.
   const cardErrors = faults.filter(({ path }) =>

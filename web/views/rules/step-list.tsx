@@ -20,7 +20,7 @@ interface StepListProps {
   /** Label of the button that adds a step. */
   readonly add: string;
   /** Whether an empty list shows its add button. If false, an empty list renders nothing. */
-  readonly isOffered?: boolean;
+  readonly showsIfEmpty?: boolean;
 }
 
 /**
@@ -28,14 +28,14 @@ interface StepListProps {
  * `escalate`. A step is an action, a delay, a condition or a group, and can contain further lists. Steps can be added,
  * removed, and reordered by buttons or by dragging. Each change edits the rule's YAML text directly.
  */
-export function StepList({ id, of, label, add, isOffered = true }: StepListProps): VNode | null {
+export function StepList({ id, of, label, add: addLabel, showsIfEmpty = true }: StepListProps): VNode | null {
   const composer = useComposer();
-  const { open, setOpen, announce } = composer;
+  const { openCardId: open, setOpenCardId: setOpen, announce } = composer;
   const draggedIndex = useRef<number | undefined>(undefined);
   const { items } = of;
-  if (items.length === 0 && !isOffered) return null;
+  if (items.length === 0 && !showsIfEmpty) return null;
   const idOf = (index: number): string => `${id}.${index + 1}`;
-  const move = (from: number, to: number, button: string): void => {
+  const move = (from: number, to: number, focusSuffix: string): void => {
     if (to < 0 || to >= items.length || to === from) return;
     of.move(from, to);
     // The list `escalate` has the steps that run while an alarm stays unacknowledged, each with its delay in the field
@@ -44,7 +44,7 @@ export function StepList({ id, of, label, add, isOffered = true }: StepListProps
       of.entry(index).field('after').set(item.field('after').value);
     }
     if (open.startsWith(`${id}.`)) setOpen(open === idOf(from) ? idOf(to) : '');
-    announce(`The step is now number ${to + 1} of ${items.length}.`, `${idOf(to)}${button}`);
+    announce(`The step is now number ${to + 1} of ${items.length}.`, `${idOf(to)}${focusSuffix}`);
   };
   const remove = (index: number): void => {
     of.removeItem(index);
@@ -82,7 +82,7 @@ export function StepList({ id, of, label, add, isOffered = true }: StepListProps
           ))}
         </ol>
       )}
-      <Palette id={id} label={add} onChoose={append} />
+      <Palette id={id} label={addLabel} onChoose={append} />
     </div>
   );
 }
@@ -92,9 +92,9 @@ interface MoveProps {
   readonly index: number;
   readonly count: number;
   /**
-   * Moves a step. `button` is appended to the step's new id to name the element that gets the focus, such as `' up'`.
+   * Moves a step. `focusSuffix` is appended to the step's new id to name the element that gets the focus, such as `' up'`.
    */
-  readonly move: (from: number, to: number, button: string) => void;
+  readonly move: (from: number, to: number, focusSuffix: string) => void;
 }
 
 function MoveButtons({ id, index, count, move }: MoveProps): VNode {
@@ -160,7 +160,7 @@ function ListedStep({ id, of, number, onDragStart, children }: ListedProps): VNo
   const kind = actionKinds.find(({ name }) => of.field(name).isGiven) ?? toCustomKind(of);
   const { name, title, Form, isGroup = false } = kind;
   const action = of.field(name);
-  const isOpen = composer.open === id;
+  const isOpen = composer.openCardId === id;
   const lists = (
     <>
       {isGroup && (
@@ -176,14 +176,14 @@ function ListedStep({ id, of, number, onDragStart, children }: ListedProps): VNo
         of={of.field('else')}
         label="Otherwise"
         add="Add action for otherwise"
-        isOffered={isOpen && of.field('if').isGiven}
+        showsIfEmpty={isOpen && of.field('if').isGiven}
       />
       <StepList
         id={`${id}.onFailure`}
         of={of.field('onFailure')}
         label="If this step fails"
         add="Add action if this step fails"
-        isOffered={isOpen}
+        showsIfEmpty={isOpen}
       />
     </>
   );
@@ -199,7 +199,7 @@ function ListedStep({ id, of, number, onDragStart, children }: ListedProps): VNo
       tools={children}
       below={lists}
     >
-      {/^escalate\.\d+$/.test(id) && <TextField label="Time since the raise" of={of.field('after')} isKept />}
+      {/^escalate\.\d+$/.test(id) && <TextField label="Time since the raise" of={of.field('after')} keepsEmptyField />}
       {Form !== undefined && <Form of={action} />}
       <OtherFields of={of} known={actionKinds.includes(kind) ? [...stepFields, name] : stepFields} />
       <StepOptions of={of} />
@@ -212,7 +212,7 @@ function ListedStep({ id, of, number, onDragStart, children }: ListedProps): VNo
  * `select`.
  */
 function toCustomKind(step: YamlCursor): ActionKind {
-  const [name] = step.namesBeside(stepFields);
+  const [name] = step.namesExcept(stepFields);
   return { name: name ?? 'select', title: name ?? 'Compute a value', create: () => undefined };
 }
 
@@ -221,7 +221,7 @@ function describeStep(step: YamlCursor, { name, describe }: ActionKind, composer
   const parts = [
     after && `After ${after}`,
     items && `For each of ${items}`,
-    condition && `If ${conditionToWords(condition, composer.offers.action)}`,
+    condition && `If ${conditionToWords(condition, composer.suggestions.action)}`,
     describe?.(step.field(name), composer) ?? step.field(name).text,
   ];
   return parts.filter(Boolean).join(' · ');
@@ -234,7 +234,7 @@ function StepOptions({ of }: { of: YamlCursor }): VNode {
   const retry = of.field('retry');
   return (
     <>
-      <ConditionField label="Run this step only if" of={of.field('if')} phase="action" usual="It always runs." />
+      <ConditionField label="Run this step only if" of={of.field('if')} phase="action" textIfEmpty="It always runs." />
       <details class="whole" open={hasOptions}>
         <summary>Retries, result and value</summary>
         <div class="step-fields">

@@ -76,7 +76,7 @@ export class YamlCursor {
   }
 
   /** Returns the field names that are not in `known`, ignoring differences in spelling. */
-  namesBeside(known: readonly string[]): string[] {
+  namesExcept(known: readonly string[]): string[] {
     const knownNames = new Set(known.map(toFieldName));
     return this.names.filter((name) => !knownNames.has(toFieldName(name)));
   }

@@ -56,7 +56,7 @@ export interface Totals {
  * A set of devices that is queried together: the site's devices of one product, or the device with the totals of a
  * rule.
  */
-interface Source {
+interface DeviceGroup {
   readonly title: string;
   /** A device name, used to look up the product model and the history. */
   readonly device: string;
@@ -64,7 +64,7 @@ interface Source {
 }
 
 const productsMax = 8;
-const spreadAggregates = ['mean', 'min', 'max'] as const;
+const meanMinMax = ['mean', 'min', 'max'] as const;
 const lineNames = { mean: 'Mean', min: 'Minimum', max: 'Maximum', sumOfLast: 'Sum', increase: 'Increase' } as const;
 
 /**
@@ -72,11 +72,11 @@ const lineNames = { mean: 'Mean', min: 'Minimum', max: 'Maximum', sumOfLast: 'Su
  * products. An error becomes a note, so that one product cannot break the others.
  */
 export async function loadTotals(request: TotalsRequest, products: readonly ProductModel[]): Promise<Totals> {
-  const { label, used, totalDevice } = request;
+  const { label, used: productNames, totalDevice } = request;
   const histories = await get(address('readings/histories'));
   const nowMs = Date.now();
   const span = findSpan(request, nowMs) ?? { fromMs: nowMs, toMs: nowMs };
-  const sources = used.slice(0, productsMax).map((product): Source => ({
+  const groups = productNames.slice(0, productsMax).map((product): DeviceGroup => ({
     title: titleOf(
       product,
       products.find(({ name }) => name === product),
@@ -84,29 +84,31 @@ export async function loadTotals(request: TotalsRequest, products: readonly Prod
     device: refToName({ product, id: '*' }),
     devices: { product, label },
   }));
-  const notes = new Set(used.length > productsMax ? [`Only the first ${productsMax} products have totals.`] : []);
-  const hasHistory = sources.some(({ device }) => findHistory(histories, device) !== undefined);
+  const notes = new Set(
+    productNames.length > productsMax ? [`Only the first ${productsMax} products have totals.`] : [],
+  );
+  const hasHistory = groups.some(({ device }) => findHistory(histories, device) !== undefined);
   if (totalDevice !== undefined) {
-    sources.unshift({ title: totalDevice, device: totalDevice, devices: { device: totalDevice } });
+    groups.unshift({ title: totalDevice, device: totalDevice, devices: { device: totalDevice } });
   }
   const totals: Total[] = [];
-  for (const source of sources) {
-    const history = findHistory(histories, source.device);
+  for (const group of groups) {
+    const history = findHistory(histories, group.device);
     if (history === undefined) {
-      if (hasHistory && source.device !== totalDevice) notes.add(`No history records ${source.title}.`);
+      if (hasHistory && group.device !== totalDevice) notes.add(`No history records ${group.title}.`);
       continue;
     }
     try {
       totals.push(
-        ...(await readSource(
-          source,
+        ...(await loadGroupTotals(
+          group,
           { ...request, periods: choosePeriods(span, nowMs - history.keepMs) },
           products,
           notes,
         )),
       );
     } catch (error) {
-      notes.add(`${source.title}: ${messageOf(error)}`);
+      notes.add(`${group.title}: ${messageOf(error)}`);
     }
   }
   return { span, totals, notes: [...notes], hasHistory };
@@ -115,11 +117,11 @@ export async function loadTotals(request: TotalsRequest, products: readonly Prod
 /**
  * Chooses the period, the time that one point covers, for each kind of chart. `increase` shows how far the meters have
  * advanced in each period. It gets periods about ten times as long, because a meter may report less than once per
- * normal period. Before `hoursUntilMs`, the history has only hourly summaries.
+ * normal period. Before `hourlyOnlyBeforeMs`, the history has only hourly summaries.
  */
-function choosePeriods({ fromMs, toMs }: Span, hoursUntilMs: number): Readonly<Record<ChartKind, string>> {
-  const every = choosePeriod({ fromMs, toMs }, hoursUntilMs);
-  const increase = choosePeriod({ fromMs, toMs: fromMs + 10 * (toMs - fromMs) }, hoursUntilMs);
+function choosePeriods({ fromMs, toMs }: Span, hourlyOnlyBeforeMs: number): Readonly<Record<ChartKind, string>> {
+  const every = choosePeriod({ fromMs, toMs }, hourlyOnlyBeforeMs);
+  const increase = choosePeriod({ fromMs, toMs: fromMs + 10 * (toMs - fromMs) }, hourlyOnlyBeforeMs);
   return { mean: every, sumOfLast: every, increase };
 }
 
@@ -132,8 +134,8 @@ function round(value: number): number {
  * Loads the totals of one group of devices. A query without a period (`every`) returns one value for the whole range,
  * for the table. A query with one returns the points of a chart. Warnings are added to `notes`.
  */
-async function readSource(
-  { title, device, devices }: Source,
+async function loadGroupTotals(
+  { title, device, devices }: DeviceGroup,
   { from, to, periods, kind: requestedKind }: TotalsRequest & { readonly periods: Readonly<Record<ChartKind, string>> },
   products: readonly ProductModel[],
   notes: Set<string>,
@@ -143,7 +145,7 @@ async function readSource(
     for (const note of result.notes ?? []) notes.add(note);
     return aggregate.flatMap((one) => resultToSeries(result, one));
   };
-  const wholeRangeSeries = [...(await query(spreadAggregates, {}))];
+  const wholeRangeSeries = [...(await query(meanMinMax, {}))];
   const paths = [...new Set(wholeRangeSeries.map(({ property }) => property))];
   if (paths.length > chartsMax) notes.add(`${title}: only ${chartsMax} of ${paths.length} properties are shown.`);
   const properties = paths.slice(0, chartsMax).map((property) => {
@@ -153,13 +155,15 @@ async function readSource(
   });
   const chartSeries: Series[] = [];
   for (const kind of ['mean', 'sumOfLast', 'increase'] as const) {
-    const summedProperties = properties.filter(({ sums }) => sums.includes(kind)).map(({ property }) => property);
+    const summedProperties = properties
+      .filter(({ sums: tableAggregates }) => tableAggregates.includes(kind))
+      .map(({ property }) => property);
     const chartedProperties = properties.filter((one) => one.kind === kind).map(({ property }) => property);
     if (kind !== 'mean' && summedProperties.length > 0) {
       wholeRangeSeries.push(...(await query([kind], { property: summedProperties })));
     }
     // For a single device, draw only the mean, without minimum and maximum.
-    const lines = kind === 'mean' && 'product' in devices ? spreadAggregates : [kind];
+    const lines = kind === 'mean' && 'product' in devices ? meanMinMax : [kind];
     const every = periods[kind];
     // Only calendar periods such as `day` depend on the time zone.
     const zone = /^\d/.test(every) ? '' : Intl.DateTimeFormat().resolvedOptions().timeZone;

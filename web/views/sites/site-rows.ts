@@ -43,10 +43,10 @@ export function toSite(device: string, value: string): string {
 }
 
 /** One row for each value of a label, sorted by name. */
-export function toSiteRows(devices: readonly SiteDevice[], by: string): readonly SiteRow[] {
+export function toSiteRows(devices: readonly SiteDevice[], labelName: string): readonly SiteRow[] {
   const rows = new Map<string, { site: string; devices: Set<string>; counts: Record<DeviceState, number> }>();
   for (const { device, state, labels = {} } of devices) {
-    const value = findLabel(labels, by);
+    const value = findLabel(labels, labelName);
     if (value === undefined) continue;
     const site = toSite(device, value);
     const row = rows.get(site) ?? {
@@ -71,15 +71,15 @@ export function toSiteRows(devices: readonly SiteDevice[], by: string): readonly
 export function isOfSite(
   { rule, key }: Pick<Alarm, 'rule' | 'key'>,
   device: string | undefined,
-  by: string,
+  labelName: string,
   { site, devices }: Pick<SiteRow, 'site' | 'devices'>,
 ): boolean {
   return device === undefined
     ? toClusterName(findTenant(rule), key) === site
-    : devices.has(device) || device === toTotalDevice(by, site);
+    : devices.has(device) || device === toTotalDevice(labelName, site);
 }
 
 /** Returns the device name under which a rule conventionally publishes the totals of a site. */
-export function toTotalDevice(by: string, site: string): string {
-  return toClusterName(findTenant(site), `${by.toLowerCase()}/${toOwnName(site)}`);
+export function toTotalDevice(labelName: string, site: string): string {
+  return toClusterName(findTenant(site), `${labelName.toLowerCase()}/${toOwnName(site)}`);
 }

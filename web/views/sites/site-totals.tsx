@@ -74,7 +74,7 @@ export function SiteTotals({
               label="Charts show"
               value={request.kind ?? ''}
               choices={[['', 'What fits the unit'], ...kinds]}
-              take={(aggregate) => void (location.hash = linkWith({ aggregate }))}
+              onSelect={(aggregate) => void (location.hash = linkWith({ aggregate }))}
             />
           </div>
           <div class="columns" role="group" aria-label="Charts" aria-busy={loaded.isStale ? true : undefined}>

@@ -37,7 +37,7 @@ function AllSites({ session }: { session: SessionInfo }): VNode {
 /** The list of sites. `isCut` means that only the first `siteDevicesMax` devices were loaded. */
 function List({
   devices,
-  isCut,
+  isCut: isTruncated,
   session,
 }: {
   devices: readonly SiteDevice[];
@@ -47,7 +47,7 @@ function List({
   const names = useMemo(() => listLabelNames(devices).slice(0, namesMax), [devices]);
   const by = parameter('by') || (names[0] ?? 'site');
   const rows = useMemo(() => toSiteRows(devices, by), [devices, by]);
-  if (names.length === 0 && !isCut) {
+  if (names.length === 0 && !isTruncated) {
     return (
       <div class="card">
         <NextStep
@@ -58,7 +58,7 @@ function List({
     );
   }
   const choices = [...new Set([...names, by])].map((name) => [name, name] as const);
-  const truncationNote = isCut
+  const truncationNote = isTruncated
     ? `The list counts only the first ${numberToText(siteDevicesMax)} devices.`
     : rows.length > rowsMax
       ? `The list has the first ${rowsMax} of ${numberToText(rows.length)} values.`
@@ -70,7 +70,7 @@ function List({
           label="Label"
           value={by}
           choices={choices}
-          take={(name) => void (location.hash = linkTo('sites', { by: name }))}
+          onSelect={(name) => void (location.hash = linkTo('sites', { by: name }))}
         />
       </div>
       <Notice tone="info" text={truncationNote && `${truncationNote} Open any site by its name.`} />

@@ -167,7 +167,7 @@ export class ClusterOutlet implements Outlet {
   }
 
   /** Ends each outgoing lane with its last sequence number, so that the peers can verify that nothing is missing. */
-  sayFinal(): void {
+  sendFinalSequences(): void {
     for (const peer of this.#peers.peers()) for (const lane of peer.outLanes()) lane.sendFinal();
   }
 
@@ -292,7 +292,7 @@ export class ClusterOutlet implements Outlet {
     this.#interest.remove(subscriber, 'events');
   }
 
-  responding(responder: Responder, before?: SubscriptionFilter): void {
+  announceResponder(responder: Responder, before?: SubscriptionFilter): void {
     this.#interest.put(responder, 'requests', before);
   }
 
@@ -352,11 +352,16 @@ export class ClusterOutlet implements Outlet {
    * Queues one copy on a lane, and returns false if it is refused. The last argument lists the groups for which this
    * peer was chosen.
    */
-  #offer(peer: Peer, lane: OutLane | undefined, event: OutEvent | undefined, won?: readonly string[]): boolean {
+  #offer(
+    peer: Peer,
+    lane: OutLane | undefined,
+    event: OutEvent | undefined,
+    chosenGroups?: readonly string[],
+  ): boolean {
     // A peer that has never had a link has no connection to resume, so nothing is queued for it.
     if (!peer.wasLinked || lane === undefined || event === undefined) return false;
     const encoded = encodingFor(peer, event);
-    return lane.accept(won === undefined ? encoded : { ...encoded, won });
+    return lane.accept(chosenGroups === undefined ? encoded : { ...encoded, won: chosenGroups });
   }
 
   #accept(incoming: IncomingStream): StreamSink {
@@ -371,7 +376,7 @@ export class ClusterOutlet implements Outlet {
       const origin = { node: this.#deps.self.name, exposeStacks: this.#deps.exposeStacks };
       return serveRequestStream({ ...this.#deps, origin, serve: this.#serveRequest }, incoming);
     }
-    const peer = stream.link.peer.role === 'peer' ? this.#peers.get(stream.link.peer) : undefined;
+    const peer = stream.link.peer.role === 'peer' ? this.#peers.getOrCreate(stream.link.peer) : undefined;
     return this.#acceptor.accept(peer, incoming);
   }
 
@@ -558,8 +563,8 @@ class SendTally {
   }
 }
 
-function copyOf(peer: Peer, won: readonly string[] | undefined): EventCopy {
-  return { node: peer.id.name, won: won ?? noNames };
+function copyOf(peer: Peer, chosenGroups: readonly string[] | undefined): EventCopy {
+  return { node: peer.id.name, won: chosenGroups ?? noNames };
 }
 
 const noNames: readonly string[] = [];

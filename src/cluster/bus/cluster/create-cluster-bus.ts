@@ -123,7 +123,7 @@ function toClusterBus(core: BusCore, outlet: ClusterOutlet, deps: ClusterBusDeps
     },
     async sayFinal(timeoutMs: number): Promise<void> {
       const deadline = after(clock.now(), timeoutMs);
-      outlet.sayFinal();
+      outlet.sendFinalSequences();
       while (!outlet.isSettled && clock.now() < deadline) await sleep(clock, pollIntervalMs);
     },
     stop(reason?: string): Promise<void> {

@@ -25,12 +25,12 @@ import type { Subscriber } from '../subscriber.js';
 export class Deliverer {
   readonly #core: BusCore;
   readonly #clock: Clock;
-  readonly #meter: BusMetrics;
+  readonly #metrics: BusMetrics;
 
-  constructor(core: BusCore, clock: Clock, meter: BusMetrics) {
+  constructor(core: BusCore, clock: Clock, metrics: BusMetrics) {
     this.#core = core;
     this.#clock = clock;
-    this.#meter = meter;
+    this.#metrics = metrics;
   }
 
   /**
@@ -38,28 +38,29 @@ export class Deliverer {
    * `handledCode`, the result that is reported to the publisher. If the publisher waits for the handlers, it can return
    * a `Barrier` instead: a countdown latch that opens when they are done.
    */
-  deliver(peer: Peer, lossless: Subscriber | undefined, arrived: ReceivedEvent): Barrier | number {
-    this.#meter.received.add();
+  deliver(peer: Peer, lossless: Subscriber | undefined, received: ReceivedEvent): Barrier | number {
+    this.#metrics.received.add();
     // `isGuarded` is true if the application has an `allow` hook.
-    if (this.#core.isGuarded && this.#isForbidden(peer, arrived.topic)) return handledCode.failed;
-    const recipients = lossless === undefined ? this.#findRecipients(arrived) : undefined;
-    const chosen =
-      lossless === undefined ? this.#chooseMembers(recipients, arrived) : selectIfAccepting(lossless, arrived);
+    if (this.#core.isGuarded && this.#isForbidden(peer, received.topic)) return handledCode.failed;
+    const recipients = lossless === undefined ? this.#findRecipients(received) : undefined;
+    const chosenSubscribers =
+      lossless === undefined ? this.#chooseMembers(recipients, received) : selectIfAccepting(lossless, received);
     // `receipt.local` is the number of matching subscriptions outside groups.
-    const hasNoRecipient = (recipients === undefined || recipients.receipt.local === 0) && chosen.length === 0;
-    if (hasNoRecipient) return this.#reportNoRecipient(arrived);
-    const event = this.#decode(peer, arrived, lossless !== undefined);
+    const hasNoRecipient =
+      (recipients === undefined || recipients.receipt.local === 0) && chosenSubscribers.length === 0;
+    if (hasNoRecipient) return this.#reportNoRecipient(received);
+    const event = this.#decode(peer, received, lossless !== undefined);
     if (event === undefined) return handledCode.failed;
     // Confirmation mode 2 means that the publisher waits until the handlers have finished.
-    const done = arrived.head.confirm === 2 ? new Barrier() : undefined;
-    this.#core.delivery.deliver(recipients ?? noRecipients, chosen, event, done);
+    const handlersDone = received.head.confirm === 2 ? new Barrier() : undefined;
+    this.#core.delivery.deliver(recipients ?? noRecipients, chosenSubscribers, event, handlersDone);
     // The delivery is complete unless this node was chosen for a group that no longer has a member here.
-    if (lossless !== undefined || chosen.length >= arrived.won.length) {
+    if (lossless !== undefined || chosenSubscribers.length >= received.won.length) {
       // Release the barrier's initial count, so that it only waits for the handlers.
-      done?.settle(true);
-      return done ?? handledCode.done;
+      handlersDone?.settle(true);
+      return handlersDone ?? handledCode.done;
     }
-    return this.#toPartialResult(done);
+    return this.#toPartialResult(handlersDone);
   }
 
   /**
@@ -87,7 +88,7 @@ export class Deliverer {
   }
 
   #reportNoRecipient({ won }: ReceivedEvent): number {
-    this.#meter.unwanted.add();
+    this.#metrics.unwanted.add();
     // If the event was meant for a group, its last member here has left. Refuse, so that the sender chooses another
     // one.
     return won.length > 0 ? handledCode.refused : handledCode.done;
@@ -97,15 +98,15 @@ export class Deliverer {
    * Creates the result for an event that some subscriptions got, although one of its groups has no member here. It was
    * not fully handled, but must not be sent again.
    */
-  #toPartialResult(done: Barrier | undefined): Barrier | number {
-    this.#meter.unwanted.add();
-    done?.drop();
-    return done ?? handledCode.partial;
+  #toPartialResult(handlersDone: Barrier | undefined): Barrier | number {
+    this.#metrics.unwanted.add();
+    handlersDone?.failAsDropped();
+    return handlersDone ?? handledCode.partial;
   }
 
   #isForbidden(peer: Peer, topic: string): boolean {
     const isForbidden = !this.#core.isAllowed({ action: 'publish', topic, node: peer.id.name });
-    if (isForbidden) this.#meter.forbidden.add();
+    if (isForbidden) this.#metrics.forbidden.add();
     return isForbidden;
   }
 
@@ -113,9 +114,9 @@ export class Deliverer {
    * Finds the subscriptions that match an event on the shared lane, and that accept events from other nodes. An event
    * marked with `groupOnlyMark` is a retry for another group member, so subscriptions outside groups already have it.
    */
-  #findRecipients(arrived: ReceivedEvent): Recipients {
-    const all = this.#findPlan(arrived)?.foreign ?? noRecipients;
-    return arrived.head.headers?.[bypassHeader] === groupOnlyMark ? { ...noRecipients, groups: all.groups } : all;
+  #findRecipients(received: ReceivedEvent): Recipients {
+    const all = this.#findPlan(received)?.foreign ?? noRecipients;
+    return received.head.headers?.[bypassHeader] === groupOnlyMark ? { ...noRecipients, groups: all.groups } : all;
   }
 
   #findPlan({ topic, head }: ReceivedEvent): DeliveryPlan | undefined {
@@ -146,8 +147,8 @@ export class Deliverer {
    * Returns `undefined`, and reports the error, if the value cannot be decoded. `hasReservedSpace` means that a lossless
    * subscription has reserved queue space for the event.
    */
-  #decode(peer: Peer, arrived: ReceivedEvent, hasReservedSpace: boolean): SharedEvent | undefined {
-    const { topic, head, bytes, valueStart, valueEnd, decoded } = arrived;
+  #decode(peer: Peer, received: ReceivedEvent, hasReservedSpace: boolean): SharedEvent | undefined {
+    const { topic, head, bytes, valueStart, valueEnd, decoded } = received;
     try {
       if (decoded !== undefined && 'error' in decoded) throw decoded.error;
       const value = decoded === undefined ? peer.vocabulary.decoder.decode(bytes, valueStart, valueEnd) : decoded.value;
@@ -182,7 +183,7 @@ export class Deliverer {
   }
 
   #reportUnreadable(topic: string, thrown: unknown): void {
-    this.#meter.undecodable.add();
+    this.#metrics.undecodable.add();
     const error = ClusterError.from(thrown, 'invalid-value');
     this.#core.reportFault({ kind: 'unreadable', subscription: undefined, topic, error });
   }

@@ -10,7 +10,7 @@ import type {
 } from '../api.js';
 import type { BusCore } from '../bus-core.js';
 import { noHeaders, SharedEvent } from '../event.js';
-import { isElecting } from '../publisher.js';
+import { hasGroupsToChoose } from '../publisher.js';
 import { Subscriber } from '../subscriber.js';
 import { SubscriptionHandle } from '../subscription.js';
 import type { ClusterOutlet, PlainExtras } from './cluster-outlet.js';
@@ -66,7 +66,7 @@ export class Forwarding implements BusForwarding {
     const route = outlet.find(topic);
     // The general path handles subscriptions with `overflow: 'block'`, which have dedicated channels (`lanes`), and
     // groups, for which a member must be chosen. `match.own` has the local recipients of an event from this node.
-    if (route.lanes.length > 0 || isElecting(match.own.groups, route, options)) return undefined;
+    if (route.lanes.length > 0 || hasGroupsToChoose(match.own.groups, route, options)) return undefined;
     const headers = options.headers ?? noHeaders;
     const peerCount = route.peers.length;
     const confirm = isConfirmed && peerCount > 0 ? this.#findConfirmation(route) : undefined;

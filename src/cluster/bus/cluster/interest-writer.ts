@@ -63,7 +63,7 @@ export class InterestWriter {
    */
   readonly #bypassableIds = new Map<string, readonly string[]>();
   /** The groups and their members, by pattern row. */
-  readonly #groups = new Map<string, Map<string, GroupClaims>>();
+  readonly #groups = new Map<string, Map<string, GroupMembers>>();
   /**
    * Reference count of each hash, by row. Hashes are stored as signed 32-bit integers, which need no heap allocation.
    */
@@ -95,7 +95,7 @@ export class InterestWriter {
   /** Adds a subscription or responder, or replaces its filter `previousFilter`. */
   put(part: InterestOwner, kind: InterestKind, previousFilter?: SubscriptionFilter): void {
     if (this.#withdrawn.has(part)) return;
-    const old =
+    const oldClaims =
       this.#storedClaims.get(part) ?? (previousFilter === undefined ? noClaims : claimsOf(part, kind, previousFilter));
     const summary = this.#summaries.get(part);
     // For a part that was passed to `narrow`, the summary replaces its own broad patterns, unless some requested
@@ -104,7 +104,7 @@ export class InterestWriter {
     if (part.filter.only === undefined && summary === undefined) this.#storedClaims.delete(part);
     else this.#storedClaims.set(part, claims);
     // Rows are written at the end of the turn, so peers see only the difference.
-    for (const claim of old) this.#change(claim, part, -1);
+    for (const claim of oldClaims) this.#change(claim, part, -1);
     for (const claim of claims) this.#change(claim, part, 1);
     this.#flushLater();
   }
@@ -115,22 +115,22 @@ export class InterestWriter {
    * pattern does not fit into the summary.
    */
   narrow(part: InterestOwner): RequestedPatterns {
-    const summary = new PatternSummary((row, hash, by) => {
-      if (hash === undefined) this.#changePattern(interestKeyToString(row), part, by);
-      else this.#changeHash(row, hash, by);
+    const summary = new PatternSummary((row, hash, delta) => {
+      if (hash === undefined) this.#changePattern(interestKeyToString(row), part, delta);
+      else this.#changeHash(row, hash, delta);
       this.#flushLater();
     });
     this.#summaries.set(part, summary);
     this.put(part, 'events', part.filter);
-    const change = <T>(run: () => T): T => {
+    const updateSummary = <T>(run: () => T): T => {
       const { isComplete } = summary;
       const result = run();
       if (summary.isComplete !== isComplete) this.put(part, 'events');
       return result;
     };
     return {
-      add: (pattern) => this.#summaries.has(part) && change(() => summary.add(pattern)),
-      delete: (pattern) => change(() => summary.delete(pattern)),
+      add: (pattern) => this.#summaries.has(part) && updateSummary(() => summary.add(pattern)),
+      delete: (pattern) => updateSummary(() => summary.delete(pattern)),
     };
   }
 
@@ -182,37 +182,37 @@ export class InterestWriter {
     return this.#table.revision;
   }
 
-  #change(claim: Claim, part: InterestOwner, by: 1 | -1): void {
+  #change(claim: Claim, part: InterestOwner, delta: 1 | -1): void {
     switch (claim.kind) {
       case 'lane':
-        this.#changeLane(claim.lane, part, by);
+        this.#changeLane(claim.lane, part, delta);
         return;
       case 'exact':
-        this.#changeExact(claim.topic, by);
+        this.#changeExact(claim.topic, delta);
         return;
       case 'values':
         for (const hash of claim.hashes) {
           const { index, pattern } = claim;
-          this.#changeHash({ kind: 'indexed', bucket: bucketOf(hash), index, pattern }, hash, by);
+          this.#changeHash({ kind: 'indexed', bucket: bucketOf(hash), index, pattern }, hash, delta);
         }
         return;
       case 'pattern':
-        this.#changePattern(interestKeyToString(claim.row), part, by);
+        this.#changePattern(interestKeyToString(claim.row), part, delta);
     }
   }
 
-  #changeLane(lane: string, part: InterestOwner, by: 1 | -1): void {
-    if (by > 0) this.#lanes.set(lane, part);
+  #changeLane(lane: string, part: InterestOwner, delta: 1 | -1): void {
+    if (delta > 0) this.#lanes.set(lane, part);
     else this.#lanes.delete(lane);
     this.#dirtyKeys.add(interestKeyToString({ kind: part.options.group === undefined ? 'lane' : 'member', lane }));
   }
 
-  #changeExact(topic: string, by: 1 | -1): void {
+  #changeExact(topic: string, delta: 1 | -1): void {
     if (this.#isHashed) {
-      this.#hashExact(topic, by);
+      this.#hashExact(topic, delta);
       return;
     }
-    const count = (this.#exactTopicCounts.get(topic) ?? 0) + by;
+    const count = (this.#exactTopicCounts.get(topic) ?? 0) + delta;
     if (count > 0) this.#exactTopicCounts.set(topic, count);
     else this.#exactTopicCounts.delete(topic);
     this.#dirtyKeys.add(interestKeyToString({ kind: 'events', pattern: topic }));
@@ -228,46 +228,48 @@ export class InterestWriter {
     this.#exactTopicCounts.clear();
   }
 
-  #hashExact(topic: string, by: number): void {
+  #hashExact(topic: string, delta: number): void {
     const hash = hashText(topic);
-    this.#changeHash({ kind: 'hashed', bucket: bucketOf(hash) }, hash, by);
+    this.#changeHash({ kind: 'hashed', bucket: bucketOf(hash) }, hash, delta);
   }
 
-  #changeHash(row: InterestKey, hash: number, by: number): void {
+  #changeHash(row: InterestKey, hash: number, delta: number): void {
     const key = interestKeyToString(row);
-    const set = this.#hashCounts.get(key) ?? new Map<number, number>();
+    const countsByHash = this.#hashCounts.get(key) ?? new Map<number, number>();
     // `| 0` converts the hash to a signed 32-bit integer; `#valueOf` converts it back.
-    const before = set.get(hash | 0) ?? 0;
-    const count = before + by;
-    if (count > 0) set.set(hash | 0, count);
-    else set.delete(hash | 0);
+    const before = countsByHash.get(hash | 0) ?? 0;
+    const count = before + delta;
+    if (count > 0) countsByHash.set(hash | 0, count);
+    else countsByHash.delete(hash | 0);
     // The row lists only the hashes, so a change of a positive count leaves it the same.
     if (before > 0 && count > 0) return;
-    if (set.size > 0) this.#hashCounts.set(key, set);
+    if (countsByHash.size > 0) this.#hashCounts.set(key, countsByHash);
     else this.#hashCounts.delete(key);
     this.#dirtyKeys.add(key);
   }
 
-  #changePattern(key: string, part: InterestOwner, by: 1 | -1): void {
+  #changePattern(key: string, part: InterestOwner, delta: 1 | -1): void {
     const { group } = part.options;
     if (group === undefined) {
-      changeCount(this.#plainCounts, key, by);
+      changeCount(this.#plainCounts, key, delta);
       // A responder with `has` serves only some topics of its pattern. A subscription with `awaited` and an id is one
       // to which publishers may deliver directly.
-      if (part.options.has !== undefined) changeCount(this.#partialResponderCounts, key, by);
-      if (part.options.awaited !== undefined && part.options.id !== undefined) this.#changeId(key, part.options.id, by);
+      if (part.options.has !== undefined) changeCount(this.#partialResponderCounts, key, delta);
+      if (part.options.awaited !== undefined && part.options.id !== undefined) {
+        this.#changeBypassableId(key, part.options.id, delta);
+      }
     } else {
-      const groups = this.#groups.get(key) ?? new Map<string, GroupClaims>();
-      changeGroup(groups, group, part.order, by);
+      const groups = this.#groups.get(key) ?? new Map<string, GroupMembers>();
+      changeGroup(groups, group, part.order, delta);
       if (groups.size > 0) this.#groups.set(key, groups);
       else this.#groups.delete(key);
     }
     this.#dirtyKeys.add(key);
   }
 
-  #changeId(key: string, id: string, by: 1 | -1): void {
+  #changeBypassableId(key: string, id: string, delta: 1 | -1): void {
     const before = this.#bypassableIds.get(key) ?? [];
-    const ids = by > 0 ? [...before, id] : before.toSpliced(before.indexOf(id), 1);
+    const ids = delta > 0 ? [...before, id] : before.toSpliced(before.indexOf(id), 1);
     if (ids.length > 0) this.#bypassableIds.set(key, ids);
     else this.#bypassableIds.delete(key);
   }
@@ -293,8 +295,8 @@ export class InterestWriter {
 
   /** Encodes the current value of a row. Returns `undefined` if the row has no claims and must be removed. */
   #valueOf(key: string): Uint8Array | undefined {
-    const set = this.#hashCounts.get(key);
-    if (set !== undefined) return writeHashes(Array.from(set.keys(), (hash) => hash >>> 0));
+    const countsByHash = this.#hashCounts.get(key);
+    if (countsByHash !== undefined) return writeHashes(Array.from(countsByHash.keys(), (hash) => hash >>> 0));
     const row = findInterestKey(key);
     if (row?.kind === 'lane' || row?.kind === 'member') return this.#laneValueOf(row.lane);
     return this.#patternValueOf(key, row);
@@ -306,7 +308,7 @@ export class InterestWriter {
     const isPlain = isExact || this.#plainCounts.has(key);
     // If all plain responders serve only some topics, a peer must probe this node to learn whether it serves a topic.
     const isUnsure = isPlain && this.#partialResponderCounts.get(key) === (this.#plainCounts.get(key) ?? 0);
-    const ids = isExact ? undefined : this.#findIds(key);
+    const ids = isExact ? undefined : this.#findBypassableIds(key);
     if (groups !== undefined || isUnsure || ids !== undefined) {
       const groupInterests = Array.from(groups ?? [], toGroupInterest);
       return writePatternInterest({ plain: isPlain ? 1 : 0, isUnsure, ids, groups: groupInterests });
@@ -319,12 +321,12 @@ export class InterestWriter {
    * not send the event to this node at all. So the ids are listed only if every plain subscription of the row has one;
    * otherwise the others would miss the event.
    */
-  #findIds(key: string): readonly string[] | undefined {
+  #findBypassableIds(key: string): readonly string[] | undefined {
     const ids = this.#bypassableIds.get(key);
     return ids !== undefined && ids.length === this.#plainCounts.get(key) && ids.length <= rowIdsMax ? ids : undefined;
   }
 
-  #findGroups(key: string, row: InterestKey | undefined): ReadonlyMap<string, GroupClaims> | undefined {
+  #findGroups(key: string, row: InterestKey | undefined): ReadonlyMap<string, GroupMembers> | undefined {
     return this.#hasLeftGroups && row?.kind === 'events' ? undefined : this.#groups.get(key);
   }
 
@@ -376,26 +378,26 @@ type Claim =
     }
   | { readonly kind: 'pattern'; readonly row: InterestKey };
 
-interface GroupClaims extends ResolvedGroup {
+interface GroupMembers extends ResolvedGroup {
   readonly orders: Set<number>;
 }
 
-function changeCount(counts: Map<string, number>, key: string, by: 1 | -1): void {
-  const count = (counts.get(key) ?? 0) + by;
+function changeCount(counts: Map<string, number>, key: string, delta: 1 | -1): void {
+  const count = (counts.get(key) ?? 0) + delta;
   if (count > 0) counts.set(key, count);
   else counts.delete(key);
 }
 
-function changeGroup(groups: Map<string, GroupClaims>, group: ResolvedGroup, order: number, by: 1 | -1): void {
+function changeGroup(groups: Map<string, GroupMembers>, group: ResolvedGroup, order: number, delta: 1 | -1): void {
   const claims = groups.get(group.name) ?? { ...group, orders: new Set() };
-  if (by > 0) claims.orders.add(order);
+  if (delta > 0) claims.orders.add(order);
   else claims.orders.delete(order);
   if (claims.orders.size > 0) groups.set(group.name, claims);
   else groups.delete(group.name);
 }
 
 /** Summarises the local members of a group: their number, and the `order` of the oldest. */
-function toGroupInterest([, { orders, ...group }]: readonly [string, GroupClaims]): GroupInterest {
+function toGroupInterest([, { orders, ...group }]: readonly [string, GroupMembers]): GroupInterest {
   let order = Number.MAX_SAFE_INTEGER;
   for (const other of orders) order = Math.min(order, other);
   return { ...group, order, members: orders.size };

@@ -36,7 +36,7 @@ export interface LaneAcceptorDeps {
  */
 export class LaneAcceptor {
   readonly #deps: LaneAcceptorDeps;
-  readonly #lossless = new Map<string, Subscriber>();
+  readonly #losslessByKey = new Map<string, Subscriber>();
   readonly #feeds = new Map<Subscriber, LaneFeed>();
   readonly #slices: SliceQueue;
   readonly #log: LimitedLog;
@@ -49,11 +49,11 @@ export class LaneAcceptor {
 
   /** Allows peers to open lanes for this lossless subscription. */
   addLossless(subscriber: Subscriber): void {
-    this.#lossless.set(String(subscriber.order), subscriber);
+    this.#losslessByKey.set(String(subscriber.order), subscriber);
   }
 
   removeLossless(subscriber: Subscriber): void {
-    this.#lossless.delete(String(subscriber.order));
+    this.#losslessByKey.delete(String(subscriber.order));
     this.#feeds.delete(subscriber);
   }
 
@@ -64,38 +64,40 @@ export class LaneAcceptor {
   accept(peer: Peer | undefined, incoming: IncomingStream): StreamSink {
     const { stream } = incoming;
     const hello = incoming.interaction === 'channel' ? readHello(incoming.payload.metadata()) : undefined;
-    const lossless = hello === undefined ? undefined : this.#lossless.get(hello.key);
-    if (hello === undefined || peer === undefined || (hello.key !== '' && lossless === undefined)) {
+    const losslessSubscriber = hello === undefined ? undefined : this.#losslessByKey.get(hello.key);
+    if (hello === undefined || peer === undefined || (hello.key !== '' && losslessSubscriber === undefined)) {
       stream.fail(streamErrorCodes.rejected, emptyBytes);
       return ignoringSink;
     }
     const { key } = hello;
     peer.inLanes.get(key)?.close();
-    const { window, reports, known, old } = peer.openWindow(hello);
+    const { window, reports, isResumed, replacedWindow } = peer.openWindow(hello);
     // The peer has restarted its numbering without ending the old window. Any events that it sent after the last
     // received one are lost, and their number is unknown.
-    if (old !== undefined && !old.finished) this.#reportGap(peer, key, { from: old.last + 1, to: undefined });
+    if (replacedWindow !== undefined && !replacedWindow.finished) {
+      this.#reportGap(peer, key, { from: replacedWindow.last + 1, to: undefined });
+    }
     const { clock, meter, deliverer } = this.#deps;
     const host = {
       clock,
       slices: this.#slices,
-      decodeAhead: (event: ReceivedEvent) => deliverer.decodeAhead(peer, lossless, event),
-      onEvent: (event: ReceivedEvent) => deliverer.deliver(peer, lossless, event),
+      decodeAhead: (event: ReceivedEvent) => deliverer.decodeAhead(peer, losslessSubscriber, event),
+      onEvent: (event: ReceivedEvent) => deliverer.deliver(peer, losslessSubscriber, event),
       onGap: (_: InLane, range: LostRange) => this.#reportGap(peer, key, range),
       onMalformed: () => this.#deps.onMalformed(peer),
       onError: (error: unknown) => this.#onError(peer, error),
       onSkipped: () => meter.malformed.add(),
       onUnknownRecord: () => meter.unknownRecords.add(),
     };
-    const lane = new InLane(host, { key, window, reports, stream, vocabulary: peer.vocabulary });
+    const lane = new InLane(host, { key, window, reports, stream, dictionary: peer.vocabulary });
     peer.inLanes.set(key, lane);
-    if (lossless === undefined) {
-      lane.begin(known, sharedCredit);
+    if (losslessSubscriber === undefined) {
+      lane.begin(isResumed, sharedCredit);
       return lane.sink(createCreditRefill(lane));
     }
     // A lossless lane starts without credit. Its `LaneFeed` grants credit as the subscription's queue has space.
-    lane.begin(known, 0);
-    const feed = this.#feedOf(lossless);
+    lane.begin(isResumed, 0);
+    const feed = this.#feedOf(losslessSubscriber);
     feed.add(lane);
     return lane.sink(() => feed.onFrameReceived(lane));
   }
@@ -126,7 +128,7 @@ export class LaneAcceptor {
     meter.gaps.add();
     logger.info('events from a peer were lost on the way here', { ...gap });
     if (key !== '') {
-      this.#lossless.get(key)?.reportGap(gap);
+      this.#losslessByKey.get(key)?.reportGap(gap);
       return;
     }
     for (const subscriber of core.subscribers()) {

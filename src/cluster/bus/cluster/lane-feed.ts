@@ -89,10 +89,10 @@ export class LaneFeed {
    * itself. A further frame needs shared space: it must stay within `#reservedMax`, and must not take the space that is
    * withheld for lanes without credit.
    */
-  #canGrant(granted: number): boolean {
+  #canGrant(unusedCredit: number): boolean {
     const { capacity, state } = this.#subscriber;
     const { reserved, laneCapacity, laneCapacityWithheld } = state;
-    if (granted === 0) return capacity >= this.#batchMax;
+    if (unusedCredit === 0) return capacity >= this.#batchMax;
     const fitsSharedLimit = reserved + laneCapacityWithheld + this.#batchMax <= this.#reservedMax + laneCapacity;
     return fitsSharedLimit && capacity - laneCapacityWithheld >= this.#batchMax;
   }

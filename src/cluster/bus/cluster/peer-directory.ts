@@ -46,7 +46,7 @@ export class PeerDirectory {
   readonly #peers = new Map<string, Peer>();
   #nextWindowId = 1;
   /** Number of peers that run an older release, which cannot decode all features of the value codec. */
-  #basicPeers = 0;
+  #basicEncodingPeerCount = 0;
 
   constructor(deps: PeerDirectoryDeps) {
     this.#deps = deps;
@@ -57,7 +57,7 @@ export class PeerDirectory {
    * features of the value codec.
    */
   get hasBasicPeers(): boolean {
-    return this.#basicPeers > 0;
+    return this.#basicEncodingPeerCount > 0;
   }
 
   peers(): IterableIterator<Peer> {
@@ -71,15 +71,15 @@ export class PeerDirectory {
   /**
    * Returns the peer for a node, creating it if necessary. Returns `undefined` if a newer epoch of the node is known.
    */
-  get(id: NodeId): Peer | undefined {
+  getOrCreate(id: NodeId): Peer | undefined {
     const existing = this.#peers.get(id.name);
     if (existing !== undefined && existing.id.epoch === id.epoch) return existing;
     if (existing !== undefined && existing.id.epoch > id.epoch) return undefined;
     if (existing !== undefined) this.#end(existing);
     const { codec, membership } = this.#deps;
     // The state for decoding the peer's events: codec definitions, and topics by id.
-    const vocabulary = { decoder: codec.createDecoder(), topics: new Map<number, string>(), isBroken: false };
-    const peer = new Peer({ name: id.name, epoch: id.epoch }, vocabulary, this.#createLane(id, '', sharedBatchMax));
+    const dictionary = { decoder: codec.createDecoder(), topics: new Map<number, string>(), isBroken: false };
+    const peer = new Peer({ name: id.name, epoch: id.epoch }, dictionary, this.#createLane(id, '', sharedBatchMax));
     peer.isSuspect = membership.findMember(id.name)?.status === 'suspect';
     this.#peers.set(id.name, peer);
     return peer;
@@ -101,10 +101,10 @@ export class PeerDirectory {
   linkUp(link: Link): void {
     // Ignore links to clients that are not cluster members, such as the command line.
     if (link.peer.role !== 'peer' || !link.up) return;
-    const peer = this.get(link.peer);
+    const peer = this.getOrCreate(link.peer);
     if (peer === undefined) return;
     peer.link = link;
-    if (!peer.wasLinked) this.#setBasic(peer, !supportsCodec(this.#deps.codec, link));
+    if (!peer.wasLinked) this.#setNeedsBasicEncoding(peer, !supportsCodec(this.#deps.codec, link));
     peer.wasLinked = true;
     peer.retired = [];
     for (const lane of peer.outLanes()) lane.attach(link);
@@ -129,7 +129,7 @@ export class PeerDirectory {
       if (existing?.isSameEpoch(change.node) === true) this.#dropInterest(existing);
       return;
     }
-    const peer = this.get(change.node);
+    const peer = this.getOrCreate(change.node);
     if (peer === undefined) return;
     if (change.kind === 'removed') this.routes.remove(peer, change.key);
     else if (!this.routes.set(peer, change.key, change.value)) this.#deps.onMalformedRow(peer, change.key);
@@ -154,14 +154,14 @@ export class PeerDirectory {
     this.#peers.clear();
   }
 
-  #setBasic(peer: Peer, isBasic: boolean): void {
-    if (peer.isBasic !== isBasic) this.#basicPeers += isBasic ? 1 : -1;
-    peer.isBasic = isBasic;
+  #setNeedsBasicEncoding(peer: Peer, isNeeded: boolean): void {
+    if (peer.isBasic !== isNeeded) this.#basicEncodingPeerCount += isNeeded ? 1 : -1;
+    peer.isBasic = isNeeded;
   }
 
   #end(peer: Peer): void {
     this.#peers.delete(peer.id.name);
-    this.#setBasic(peer, false);
+    this.#setNeedsBasicEncoding(peer, false);
     this.routes.clear(peer);
     for (const lane of peer.outLanes()) lane.end();
     for (const lane of peer.inLanes.values()) lane.close();
@@ -189,16 +189,16 @@ export class PeerDirectory {
   }
 
   /** Opens or retires the lane for a peer's lossless subscription, to match its interest row. */
-  #syncLane(peer: Peer, rowKey: string, key: string): void {
+  #syncLane(peer: Peer, rowKey: string, laneKey: string): void {
     const row = peer.interest.get(rowKey);
-    const lane = peer.ownLanes.get(key);
+    const lane = peer.ownLanes.get(laneKey);
     if (row?.kind !== 'lane') {
       if (lane !== undefined) retire(peer, lane);
-      peer.ownLanes.delete(key);
+      peer.ownLanes.delete(laneKey);
       this.#deps.onCapacity();
-    } else if (lane === undefined && peer.ownLanes.size < ownLanesMax) {
-      const opened = this.#createLane(peer.id, key, row.interest.batchMax);
-      peer.ownLanes.set(key, opened);
+    } else if (lane === undefined && peer.ownLanes.size < losslessLanesMax) {
+      const opened = this.#createLane(peer.id, laneKey, row.interest.batchMax);
+      peer.ownLanes.set(laneKey, opened);
       if (peer.link !== undefined) opened.attach(peer.link);
     }
   }
@@ -224,4 +224,4 @@ const sharedBatchMax = 256;
  * Maximum number of lanes for the lossless subscriptions of one peer. It is twice the number of such subscriptions that
  * a node may have, because the rows of new ones may arrive before those of old ones are removed.
  */
-const ownLanesMax = 2 * lanesOfNodeMax;
+const losslessLanesMax = 2 * lanesOfNodeMax;

@@ -47,10 +47,10 @@ export class Peer {
    */
   isBasic = false;
 
-  constructor(id: NodeId, vocabulary: PeerDictionary, shared: OutLane) {
+  constructor(id: NodeId, dictionary: PeerDictionary, sharedLane: OutLane) {
     this.id = id;
-    this.vocabulary = vocabulary;
-    this.shared = shared;
+    this.vocabulary = dictionary;
+    this.shared = sharedLane;
     this.plainMetadata = { headers: noHeaders, source: id.name, expiresAt: undefined };
   }
 
@@ -78,11 +78,11 @@ export class Peer {
     const window = isSame ? existing : new ReceiveWindow(windowId, hasSent);
     // This node may have lost track of events that the peer sent earlier, for example because it had declared the peer
     // failed. Resuming such a window could deliver those events twice.
-    const known = isSame && !window.isForgotten;
-    const reports = (known ? this.reports.get(key) : undefined) ?? new HandledReports();
+    const isResumed = isSame && !window.isForgotten;
+    const reports = (isResumed ? this.reports.get(key) : undefined) ?? new HandledReports();
     this.windows.set(key, window);
     this.reports.set(key, reports);
-    return { window, reports, known, old: isSame ? undefined : existing };
+    return { window, reports, isResumed, replacedWindow: isSame ? undefined : existing };
   }
 
   /** Discards the receive window of a local subscription that has ended. */
@@ -101,9 +101,9 @@ export interface OpenedWindow {
   readonly window: ReceiveWindow;
   readonly reports: HandledReports;
   /** True if the window continues from an earlier connection. */
-  readonly known: boolean;
+  readonly isResumed: boolean;
   /** The window that this one replaces. */
-  readonly old: ReceiveWindow | undefined;
+  readonly replacedWindow: ReceiveWindow | undefined;
 }
 
 /**

@@ -107,13 +107,13 @@ export interface ResponderHost extends CodecHost {
   /** The node name and options for error messages. */
   readonly origin: ErrorOrigin;
   /** Passes a request to the responders of this node. */
-  serve(request: BusRequest, source: string, sink: ResponseSink): ResponseSource;
+  serve(request: BusRequest, requesterName: string, sink: ResponseSink): ResponseSource;
 }
 
 /** Serves a request from a peer. */
 export function serveRequestStream(host: ResponderHost, incoming: IncomingStream): StreamSink {
   const { stream, payload } = incoming;
-  const source = stream.link.peer.name;
+  const requesterName = stream.link.peer.name;
   const refuse = (): StreamSink => {
     const malformed = new ClusterError('protocol', 'the request is malformed');
     stream.fail(streamErrorCodes.invalid, writeErrorBody(malformed, host.origin));
@@ -122,7 +122,7 @@ export function serveRequestStream(host: ResponderHost, incoming: IncomingStream
   const head = readRequest(payload.metadata());
   if (head === undefined) return refuse();
   const begin = (value: unknown): StreamSink =>
-    new ResponseStream(host, incoming, { request: { ...head, value }, source });
+    new ResponseStream(host, incoming, { request: { ...head, value }, requesterName });
   if (isLongInput(payload, head.headers)) return beginAfterDecoding(host, payload, begin, refuse);
   let value: unknown;
   try {
@@ -169,7 +169,7 @@ class ResponseStream implements StreamSink {
   readonly #host: ResponderHost;
   readonly #stream: IncomingStream['stream'];
   /** The handle through which the local responders get credit for more responses, or are cancelled. */
-  readonly #source: ResponseSource;
+  readonly #responders: ResponseSource;
   /** Encoded responses that are waiting for credit. */
   readonly #pendingResponses: Uint8Array[] = [];
   readonly #cancelTimer: () => void;
@@ -178,13 +178,13 @@ class ResponseStream implements StreamSink {
   /** The outcome of the responders. It is sent after the responses in `#pendingResponses`. */
   #outcome: { readonly error: ClusterError | undefined } | undefined;
 
-  constructor(host: ResponderHost, incoming: IncomingStream, received: { request: BusRequest; source: string }) {
+  constructor(host: ResponderHost, incoming: IncomingStream, received: { request: BusRequest; requesterName: string }) {
     this.#host = host;
     this.#stream = incoming.stream;
     const { clock } = host;
     this.#cancelTimer = clock.setTimer(after(clock.now(), received.request.timeoutMs), () => this.#timeOut());
     // This comes last, because the request can end synchronously if it has no responder.
-    this.#source = this.#dispatch(received.request, received.source);
+    this.#responders = this.#dispatch(received.request, received.requesterName);
   }
 
   onNext(): void {
@@ -207,13 +207,16 @@ class ResponseStream implements StreamSink {
     this.#stop();
   }
 
-  #dispatch(request: BusRequest, source: string): ResponseSource {
+  #dispatch(request: BusRequest, requesterName: string): ResponseSource {
     const end = (error: ClusterError | undefined): void => {
       this.#outcome ??= { error };
       this.#pump();
     };
     try {
-      return this.#host.serve(request, source, { onResponse: (value) => this.#queueResponse(value), onEnd: end });
+      return this.#host.serve(request, requesterName, {
+        onResponse: (value) => this.#queueResponse(value),
+        onEnd: end,
+      });
     } catch (error) {
       end(ClusterError.from(error, 'internal'));
       return noResponses;
@@ -236,7 +239,7 @@ class ResponseStream implements StreamSink {
   /** Fails the request because a response cannot be sent. The error has the reason, and says that the responder ran. */
   #fail({ code, message, details }: ClusterError): void {
     this.#outcome ??= { error: new ClusterError(code, withoutCode(message), { details, ran: true }) };
-    this.#source.cancel();
+    this.#responders.cancel();
   }
 
   #pump(): void {
@@ -245,7 +248,7 @@ class ResponseStream implements StreamSink {
       const bytes = this.#pendingResponses.shift();
       if (bytes === undefined) break;
       this.#stream.next(emptyBytes, bytes);
-      this.#source.request(1);
+      this.#responders.request(1);
     }
     if (this.#outcome === undefined || this.#pendingResponses.length > 0) return;
     this.#isClosed = true;
@@ -266,7 +269,7 @@ class ResponseStream implements StreamSink {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#cancelTimer();
-    this.#source.cancel();
+    this.#responders.cancel();
   }
 }
 
@@ -281,7 +284,7 @@ function assertFits(link: Link, what: string, bytes: number): void {
  * Set if the responders that belong to no group should respond too. In each group that the request lists, only one
  * member responds.
  */
-const flagPlain = 1;
+const flagIncludesUngrouped = 1;
 /**
  * Marks a *probe*, which runs no handler and only checks whether the node serves the topic. It is sent only to a node
  * that has announced a responder for just some topics of a pattern. Earlier releases, which do not know this flag,
@@ -292,7 +295,7 @@ const flagProbe = 2;
 function writeRequest(request: BusRequest, wireVersion: number): Uint8Array {
   const writer = new ByteWriter(128);
   writer.u8(wireVersion);
-  writer.u8((request.plain ? flagPlain : 0) | (request.isQuestion === true ? flagProbe : 0));
+  writer.u8((request.plain ? flagIncludesUngrouped : 0) | (request.isProbe === true ? flagProbe : 0));
   writer.text(request.topic);
   writer.varint(Math.max(0, Math.ceil(request.timeoutMs)));
   writer.varint(request.groups.length);
@@ -329,9 +332,9 @@ function readRequest(metadata: Uint8Array): Omit<BusRequest, 'value'> | undefine
     headers.push([reader.text(headersBytesMax), reader.text(headersBytesMax)]);
   }
   if (!reader.ok || version < wireVersionMin || findTopicError(topic) !== undefined) return undefined;
-  const plain = (flags & flagPlain) !== 0;
+  const plain = (flags & flagIncludesUngrouped) !== 0;
   const request = { topic, headers: Object.fromEntries(headers), timeoutMs, groups, plain, key };
-  return (flags & flagProbe) === 0 ? request : { ...request, isQuestion: true };
+  return (flags & flagProbe) === 0 ? request : { ...request, isProbe: true };
 }
 
 /** Upper bound for the timeout of a request from another node. */

@@ -14,7 +14,7 @@ import {
 import { isFreeStrategy } from '../machine/group.js';
 import { TopicTrie } from '../machine/topic-trie.js';
 import type { CurrentGroupStrategy } from '../api.js';
-import { type Followers, isNoteTopic, namesNotes } from '../followers.js';
+import { type Followers, isHistoryRecordTopic, namesHistoryTopics } from '../followers.js';
 import type { NumberedTopic } from '../lanes/event-encoder.js';
 import type { RemoteResponder, Route, RouteGroup, RouteLane, RouteMember } from '../outlet.js';
 import type { Peer, PeerInterest } from './peer.js';
@@ -232,7 +232,7 @@ export class PeerMember implements RouteMember {
   /** The lanes of lossless members. Empty if the members use the shared lane. */
   readonly lanes: readonly RouteLane[];
   /** True if the strategy may choose any member, so that one lane with capacity is enough. */
-  readonly #isFreeStrategy: boolean;
+  readonly #mayChooseAnyMember: boolean;
 
   constructor(peer: Peer, { order, members, strategy }: GroupInterest, lanes: readonly RouteLane[] = noLanes) {
     this.peer = peer;
@@ -241,7 +241,7 @@ export class PeerMember implements RouteMember {
     this.order = order;
     this.members = members;
     this.lanes = lanes;
-    this.#isFreeStrategy = isFreeStrategy(strategy);
+    this.#mayChooseAnyMember = isFreeStrategy(strategy);
   }
 
   get inFlight(): number {
@@ -251,7 +251,7 @@ export class PeerMember implements RouteMember {
 
   get hasCapacity(): boolean {
     if (this.lanes.length === 0) return this.peer.shared.hasCapacity;
-    return this.#isFreeStrategy ? this.lanes.some(laneHasCapacity) : this.lanes.every(laneHasCapacity);
+    return this.#mayChooseAnyMember ? this.lanes.some(laneHasCapacity) : this.lanes.every(laneHasCapacity);
   }
 
   get usable(): boolean {
@@ -312,7 +312,7 @@ const emptyRoute: PeerRoute = {
 
 /** Builds the route from the rows whose patterns match. `topic` is `undefined` for a broadcast. */
 function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): PeerRoute {
-  const eligible = topic !== undefined && isNoteTopic(topic) ? rows.filter(subscribesToNotes) : rows;
+  const eligible = topic !== undefined && isHistoryRecordTopic(topic) ? rows.filter(mayReceiveHistoryTopic) : rows;
   const matching = topic === undefined ? eligible : eligible.filter((row) => matchesHashes(row, topic));
   if (matching.length === 0) return emptyRoute;
   const peers = new Set<Peer>();
@@ -361,9 +361,9 @@ function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): P
  * subscription that names those topics explicitly may get them, so one to `/**` must not. This is checked at the
  * sender, because a receiver of an earlier release would deliver them to every matching subscription.
  */
-function subscribesToNotes(row: PeerInterest): boolean {
-  if (row.kind === 'lane') return row.interest.patterns.some((text) => namesNotes(text));
-  return row.kind === 'values' || namesNotes(row.text);
+function mayReceiveHistoryTopic(row: PeerInterest): boolean {
+  if (row.kind === 'lane') return row.interest.patterns.some((text) => namesHistoryTopics(text));
+  return row.kind === 'values' || namesHistoryTopics(row.text);
 }
 
 /**

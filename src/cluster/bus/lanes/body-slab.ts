@@ -16,13 +16,13 @@ export class BodySlab {
   #current: OpenChunk | undefined;
   #chunkBytes = chunkMinBytes;
   /** The expected size of the next event: the largest recent one, decreasing over time. */
-  #expectedBytes = capacityMinBytes;
+  #expectedBytes = expectedMinBytes;
 
   /** Lends a chunk, to which the caller appends. A nested call gets a different chunk. */
   borrow(): OpenChunk {
-    const spare = this.#current;
+    const current = this.#current;
     this.#current = undefined;
-    return spare ?? this.#open();
+    return current ?? this.#open();
   }
 
   /**
@@ -63,22 +63,22 @@ export class BodySlab {
   /** Closes a chunk to further events, and lowers the expected size. `eventBytes` is the size of its last event. */
   #close(chunk: BodyChunk, eventBytes: number): void {
     chunk.release();
-    if (this.#expectedBytes <= capacityMinBytes) return;
+    if (this.#expectedBytes <= expectedMinBytes) return;
     // While the expected size exceeds `chunkMaxBytes`, a chunk is just large enough for one such event, and so is
     // closed after a few short ones. A slow decay would waste many large chunks, so the old estimate is dropped
     // immediately.
-    const earlierBytes = this.#expectedBytes > chunkMaxBytes ? 0 : this.#expectedBytes * decayFactor;
-    this.#setExpectedSize(Math.max(capacityMinBytes, eventBytes + headBytes, earlierBytes));
+    const decayedBytes = this.#expectedBytes > chunkMaxBytes ? 0 : this.#expectedBytes * decayFactor;
+    this.#setExpectedSize(Math.max(expectedMinBytes, eventBytes + headBytes, decayedBytes));
   }
 
   #setExpectedSize(expectedBytes: number): void {
     // `giveBack` returns early for chunks above `retainedBytesMax`, before it could lower the expected size. Without
     // this cap, a larger size would therefore stay forever.
-    const capacityBytes = Math.min(expectedBytes, retainedBytesMax);
-    this.#expectedBytes = capacityBytes;
+    const cappedBytes = Math.min(expectedBytes, retainedBytesMax);
+    this.#expectedBytes = cappedBytes;
     const targetBytes = Math.max(
-      capacityBytes,
-      Math.min(chunkMaxBytes, Math.max(chunkMinBytes, capacityBytes * eventsMin)),
+      cappedBytes,
+      Math.min(chunkMaxBytes, Math.max(chunkMinBytes, cappedBytes * eventsPerChunkMin)),
     );
     this.#chunkBytes = Math.ceil(targetBytes / stepBytes) * stepBytes;
   }
@@ -168,10 +168,10 @@ const stepBytes = 4096;
 /** Size limit of the pool. It equals the default limit on the unacknowledged bytes of one lane. */
 const freeBytesMax = 8_388_608;
 /** Number of events that should fit into a chunk, as long as it stays below `chunkMaxBytes`. */
-const eventsMin = 8;
+const eventsPerChunkMin = 8;
 
 /** Minimum expected event size; most events fit into it. A chunk with less free space is closed. */
-const capacityMinBytes = 512;
+const expectedMinBytes = 512;
 /** Upper bound for the header that precedes the value of an encoded event. */
 const headBytes = 64;
 /** Factor by which the expected event size decays with each closed chunk. */

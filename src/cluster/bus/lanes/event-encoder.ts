@@ -54,11 +54,11 @@ export class EventEncoder {
     return withBasic ? { ...event, basic: this.#encodeWith(this.#basicValueEncoder, message) } : event;
   }
 
-  #encodePlainWith(values: LaneEncoder, topic: string, topicId: number, value: unknown): OutEvent {
+  #encodePlainWith(valueEncoder: LaneEncoder, topic: string, topicId: number, value: unknown): OutEvent {
     const open = this.#slab.borrow();
-    const event = beginEvent(open, values, topic, topicId);
+    const event = beginEvent(open, valueEncoder, topic, topicId);
     writePlainHead(open.writer, topicId, topic);
-    event.rest = writeValue(values, value, undefined, open.writer);
+    event.rest = writeValue(valueEncoder, value, undefined, open.writer);
     return this.#finish(open, event);
   }
 
@@ -66,33 +66,33 @@ export class EventEncoder {
    * Encodes an event with its options. On the wire, the confirmation level is 0 for none or `written`, 1 for
    * `delivered` and 2 for `handled`. The topic id 0 means that the topic is sent as a string.
    */
-  #encodeWith(values: LaneEncoder, message: Outgoing): OutEvent {
+  #encodeWith(valueEncoder: LaneEncoder, message: Outgoing): OutEvent {
     const { topic, broadcast, key, ttlMs, confirm } = message;
     const topicId = broadcast ? 0 : this.#topicIds.number(topic);
     const headers = message.headers === noHeaders ? undefined : message.headers;
     const level = confirm === undefined || confirm.level === 'written' ? 0 : confirm.level === 'delivered' ? 1 : 2;
     const open = this.#slab.borrow();
-    const event = beginEvent(open, values, topic, topicId);
+    const event = beginEvent(open, valueEncoder, topic, topicId);
     writeEventHead(open.writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
-    event.rest = writeValue(values, message.value, message.packed, open.writer);
+    event.rest = writeValue(valueEncoder, message.value, message.packed, open.writer);
     event.confirm = confirm;
     event.later = message.later;
     return this.#finish(open, event);
   }
 
   /** Checks the size, writes the length prefix, and records where the event lies in its chunk of memory. */
-  #finish(open: OpenChunk, event: MutableOutEvent): OutEvent {
-    const { writer } = open;
-    const { rest } = event;
+  #finish(openChunk: OpenChunk, event: MutableOutEvent): OutEvent {
+    const { writer } = openChunk;
+    const { rest: externalValue } = event;
     const length = writer.length - event.bodyStart;
-    const totalBytes = length + (rest?.length ?? 0);
+    const totalBytes = length + (externalValue?.length ?? 0);
     if (totalBytes > eventBytesMax) throwTooLarge(totalBytes);
-    if (rest === undefined) writer.endBlock(event.bodyStart);
-    else endBeforeRest(writer, event, totalBytes);
+    if (externalValue === undefined) writer.endBlock(event.bodyStart);
+    else writeLengthWithExternalValue(writer, event, totalBytes);
     const end = writer.length;
     // Read the buffer and the offsets again. The writer may have grown into a new buffer, and it moves a long body to
     // make room for a longer length prefix.
-    event.chunk = this.#slab.giveBack(open, end - event.start);
+    event.chunk = this.#slab.giveBack(openChunk, end - event.start);
     event.bytes = writer.buffer;
     event.bodyStart = end - length;
     event.end = end;
@@ -166,7 +166,7 @@ function writeValue(
  * Writes the length prefix of a record whose value is stored outside the writer. `endBlock` would count only the bytes
  * in the writer, so the start of the record is written again with the full length.
  */
-function endBeforeRest(writer: ByteWriter, { start, bodyStart }: OutEvent, bodyBytes: number): void {
+function writeLengthWithExternalValue(writer: ByteWriter, { start, bodyStart }: OutEvent, bodyBytes: number): void {
   const head = writer.buffer.slice(bodyStart, writer.length);
   writer.close(start);
   writer.u8(recordKind.event);

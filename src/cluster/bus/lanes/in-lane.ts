@@ -113,7 +113,7 @@ export class InLane {
   readonly #host: InLaneHost;
   readonly #stream: Stream;
   readonly #dictionary: PeerDictionary;
-  readonly #reports: HandledReports;
+  readonly #resultHistory: HandledReports;
   readonly #recordHandlers: RecordEffects;
   /** Deferred frames, in order of arrival. */
   readonly #deferred: OrderedTaskQueue;
@@ -149,8 +149,8 @@ export class InLane {
     this.key = setup.key;
     this.window = setup.window;
     this.#stream = setup.stream;
-    this.#dictionary = setup.vocabulary;
-    this.#reports = setup.reports;
+    this.#dictionary = setup.dictionary;
+    this.#resultHistory = setup.reports;
     this.#recordHandlers = {
       wireVersion: setup.stream.link.peer.wireVersion,
       record: (kind, bytes, start, end) => {
@@ -181,16 +181,16 @@ export class InLane {
    * sequence number received. The sender sends no events before it has that record. `credit` is the number of frames
    * that it may send at first.
    */
-  begin(known: boolean, credit: number): void {
+  begin(isResumed: boolean, credit: number): void {
     scratchWriter.reset();
-    scratchWriter.u8(known ? 1 : 0);
+    scratchWriter.u8(isResumed ? 1 : 0);
     scratchWriter.varint(this.window.last);
     const body = scratchWriter.take();
     this.#respond((frame) => writeRecord(frame, recordKind.resume, body));
     // The `resume` record acknowledges everything received so far.
     this.window.takeAck();
-    const resultsToResend = this.#reports.attach(this.#bufferResult);
-    if (known && resultsToResend.length > 0) this.#respond((frame) => writeReports(frame, resultsToResend));
+    const resultsToResend = this.#resultHistory.attach(this.#bufferResult);
+    if (isResumed && resultsToResend.length > 0) this.#respond((frame) => writeResultRecords(frame, resultsToResend));
     if (credit > 0) this.#stream.request(credit);
   }
 
@@ -204,7 +204,7 @@ export class InLane {
       onNext: (payload) => {
         if (!this.#isOpen) return;
         this.#unackedBytes += payload.dataLength;
-        let from = 0;
+        let startOffset = 0;
         if (payload.dataLength < largeValueBytes && this.#deferred.isEmpty) {
           const isWellFormed = readFrame(payload.bytes, payload.dataStart, payload.dataEnd, this.#recordHandlers);
           if (this.#pausedAt === undefined) {
@@ -212,13 +212,13 @@ export class InLane {
             onFrame();
             return;
           }
-          from = this.#pausedAt - payload.dataStart;
+          startOffset = this.#pausedAt - payload.dataStart;
           this.#pausedAt = undefined;
         }
         // Copy the bytes unless the link has handed them over, because it reuses its buffer. `Buffer.prototype.slice`
         // would not copy.
         const bytes = payload.isOwned ? payload.data() : Uint8Array.prototype.slice.call(payload.data());
-        this.#deferred.add(this.#readInSlices(bytes, from, onFrame), bytes.length);
+        this.#deferred.add(this.#readInSlices(bytes, startOffset, onFrame), bytes.length);
       },
       onComplete: () => {
         // The sender is stopping, and waits only a short time.
@@ -226,7 +226,7 @@ export class InLane {
         this.#sendAck();
         // The sender treats the completion of this direction as the response to its `final` record, so pending results
         // go first.
-        this.#reports.whenIdle(() => {
+        this.#resultHistory.whenIdle(() => {
           this.#sendResults();
           this.#stream.complete();
           this.close();
@@ -247,7 +247,7 @@ export class InLane {
   close(): void {
     this.#deferred.finish();
     this.#isOpen = false;
-    this.#reports.detach(this.#bufferResult);
+    this.#resultHistory.detach(this.#bufferResult);
     this.#cancelAck?.();
     this.#cancelAck = undefined;
     this.#ackDueAt = undefined;
@@ -289,13 +289,13 @@ export class InLane {
   }
 
   /** Charges an event that goes to several groups to the delivery budget of this turn. */
-  #chargeGroupDeliveries({ topic, won }: ReceivedEvent): void {
+  #chargeGroupDeliveries({ topic, won: chosenGroups }: ReceivedEvent): void {
     const hasTenant = findBusTenant(topic) !== undefined;
     // A tenant is a customer who shares the cluster. The sending node pauses a tenant's publishers while too many of
     // its group deliveries are unacknowledged, so a delayed acknowledgement would slow them down.
     if (hasTenant) this.#ackNow = true;
-    else if (won.length < countedGroupsMin) return;
-    this.#deliveryBudget.spend(won.length * (hasTenant ? laneDeliveryWeight : 1));
+    else if (chosenGroups.length < countedGroupsMin) return;
+    this.#deliveryBudget.spend(chosenGroups.length * (hasTenant ? laneDeliveryWeight : 1));
   }
 
   #endFrame(isWellFormed: boolean): void {
@@ -374,11 +374,11 @@ export class InLane {
 
   #readAnyEvent(kind: number, bytes: Uint8Array, start: number, end: number): ReceivedEvent | undefined {
     const reader = new ByteReader(bytes, start, end);
-    const won = kind === recordKind.won ? readChosenGroups(reader) : noGroups;
+    const chosenGroups = kind === recordKind.won ? readChosenGroups(reader) : noGroups;
     const head = readEventHead(reader);
     const topic = head === undefined ? undefined : this.#topicOf(head);
     if (head === undefined || topic === undefined) return undefined;
-    return { topic, head, won, bytes, valueStart: reader.offset, valueEnd: end, decoded: undefined };
+    return { topic, head, won: chosenGroups, bytes, valueStart: reader.offset, valueEnd: end, decoded: undefined };
   }
 
   /**
@@ -386,7 +386,7 @@ export class InLane {
    * publisher waits for: 0 for nothing, 1 for an immediate acknowledgement, and 2 for the result of the handlers too.
    */
   #handleEvent(event: ReceivedEvent | undefined): void {
-    const number = this.window.event();
+    const number = this.window.countEvent();
     // The window returns no number for a duplicate.
     if (number === undefined) return;
     this.received += 1;
@@ -400,10 +400,10 @@ export class InLane {
     // Run in an empty async context. The connection's callbacks carry the `AsyncLocalStorage` values of whichever
     // request opened it, which handlers must not see. A new context per event also keeps a handler's `enterWith` from
     // affecting the next event.
-    const done = createEmptyContext().runInAsyncScope(this.#host.onEvent, undefined, event);
+    const result = createEmptyContext().runInAsyncScope(this.#host.onEvent, undefined, event);
     // `refused` and `partial` mean that a group for which this node was chosen has no member here any more.
-    if (confirm === 2) this.#reportLater(number, done);
-    else if (done === handledCode.refused || done === handledCode.partial) this.#reportGroupLoss(number, done);
+    if (confirm === 2) this.#recordResult(number, result);
+    else if (result === handledCode.refused || result === handledCode.partial) this.#reportGroupLoss(number, result);
   }
 
   #topicOf(head: EventHead): string | undefined {
@@ -417,7 +417,7 @@ export class InLane {
     this.#reportMissing({ from: number, to: number });
     this.#ackNow = true;
     // Report a failure in case the sender waits for the handlers. If it does not, it ignores the result.
-    this.#reportLater(number, handledCode.failed);
+    this.#recordResult(number, handledCode.failed);
   }
 
   /**
@@ -426,7 +426,7 @@ export class InLane {
    */
   #reportGroupLoss(number: number, code: number): void {
     this.#ackNow = true;
-    this.#reportLater(number, code);
+    this.#recordResult(number, code);
   }
 
   /**
@@ -434,18 +434,18 @@ export class InLane {
    * latch) that opens when the handlers are done. The barrier's `isFinal` marks a failure that a retry cannot fix, and
    * `hasDropped` an event that a subscription dropped.
    */
-  #reportLater(number: number, done: Barrier | number): void {
-    this.#reports.begin();
-    if (!(done instanceof Barrier)) {
-      this.#reports.settle(number, done);
+  #recordResult(number: number, result: Barrier | number): void {
+    this.#resultHistory.begin();
+    if (!(result instanceof Barrier)) {
+      this.#resultHistory.settle(number, result);
       return;
     }
     // Another lane may replace this one before the barrier opens.
-    const reports = this.#reports;
-    done.whenOpen(() => {
-      const errorCode = done.isFinal ? handledCode.invalid : handledCode.failed;
-      const failure = done.hasDropped ? handledCode.dropped : errorCode;
-      reports.settle(number, done.failed > 0 ? failure : handledCode.done);
+    const reports = this.#resultHistory;
+    result.whenOpen(() => {
+      const errorCode = result.isFinal ? handledCode.invalid : handledCode.failed;
+      const failure = result.hasDropped ? handledCode.dropped : errorCode;
+      reports.settle(number, result.failed > 0 ? failure : handledCode.done);
     });
   }
 
@@ -454,7 +454,7 @@ export class InLane {
    * frame with the acknowledgement.
    */
   readonly #bufferResult = (number: number, code: number): void => {
-    writeReport(this.#results, number, code);
+    writeResultRecord(this.#results, number, code);
     if (this.#results.length >= resultsBytes) this.#sendResults();
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
@@ -532,7 +532,7 @@ export interface InLaneSetup {
   readonly window: ReceiveWindow;
   readonly reports: HandledReports;
   readonly stream: Stream;
-  readonly vocabulary: PeerDictionary;
+  readonly dictionary: PeerDictionary;
 }
 
 /**
@@ -582,11 +582,11 @@ function readChosenGroups(reader: ByteReader): readonly string[] {
   return groups;
 }
 
-function writeReports(frame: ByteWriter, results: readonly (readonly [number, number])[]): void {
-  for (const [number, code] of results) writeReport(frame, number, code);
+function writeResultRecords(frame: ByteWriter, results: readonly (readonly [number, number])[]): void {
+  for (const [number, code] of results) writeResultRecord(frame, number, code);
 }
 
-function writeReport(frame: ByteWriter, number: number, code: number): void {
+function writeResultRecord(frame: ByteWriter, number: number, code: number): void {
   scratchWriter.reset();
   scratchWriter.varint(number);
   scratchWriter.u8(code);

@@ -16,13 +16,13 @@ export class LaneConfirms {
   readonly #awaitingDelivered = new PendingConfirms();
   readonly #awaitingHandled = new PendingConfirms();
   /** The recipient shared by all events that are not addressed to a group. */
-  readonly #plainRecipient: EventCopy;
+  readonly #ungroupedRecipient: EventCopy;
   /** Highest sequence number already reported as refused. Prevents duplicate reports after a reconnect. */
   #lastRefusedNumber = 0;
 
   constructor(node: string) {
     this.#node = node;
-    this.#plainRecipient = { node, won: [] };
+    this.#ungroupedRecipient = { node, won: [] };
   }
 
   get size(): number {
@@ -36,19 +36,19 @@ export class LaneConfirms {
 
   /**
    * Registers the confirmation of an event that was accepted with sequence number `number`. A *group* is a set of
-   * subscriptions of which only one gets each event, and `won` lists those for which the publisher chose this peer.
+   * subscriptions of which only one gets each event, and `chosenGroups` lists those for which the publisher chose this peer.
    */
-  add(number: number, listener: ConfirmListener, won: readonly string[] | undefined): void {
+  add(number: number, listener: ConfirmListener, chosenGroups: readonly string[] | undefined): void {
     const pending = this.#levelOf(listener);
-    const entry = { number, copy: this.#recipientOf(won), confirming: listener };
+    const entry = { number, copy: this.#recipientOf(chosenGroups), confirming: listener };
     pending.push(entry);
     // Remove the entry when the publisher stops waiting.
-    listener.whenOver(() => void pending.end(entry));
+    listener.whenOver(() => void pending.close(entry));
   }
 
   /** Settles as `unsent` the confirmation of an event that a new window did not accept. */
-  refuse(listener: ConfirmListener, won: readonly string[] | undefined): void {
-    listener.settle(this.#recipientOf(won), 'unsent');
+  refuse(listener: ConfirmListener, chosenGroups: readonly string[] | undefined): void {
+    listener.settle(this.#recipientOf(chosenGroups), 'unsent');
   }
 
   /** Handles the peer's acknowledgement of all events up to `number`. */
@@ -82,7 +82,7 @@ export class LaneConfirms {
       code === handledCode.refused ? this.#levels().find((level) => level.find(number)) : this.#awaitingHandled;
     const entry = pending?.find(number);
     if (entry !== undefined) {
-      pending?.end(entry)?.settle(entry.copy, handledOutcome(code));
+      pending?.close(entry)?.settle(entry.copy, handledOutcome(code));
       return false;
     }
     // `partial` means that other subscriptions got the event, but one of its groups did not.
@@ -120,8 +120,8 @@ export class LaneConfirms {
     return level === 'written' ? this.#awaitingWritten : this.#awaitingDelivered;
   }
 
-  #recipientOf(won: readonly string[] | undefined): EventCopy {
-    return won === undefined ? this.#plainRecipient : { node: this.#node, won };
+  #recipientOf(chosenGroups: readonly string[] | undefined): EventCopy {
+    return chosenGroups === undefined ? this.#ungroupedRecipient : { node: this.#node, won: chosenGroups };
   }
 }
 
@@ -131,7 +131,7 @@ const confirmsMax = 65_536;
 /** Settles all confirmations up to `number`. Any that listeners add meanwhile have larger numbers. */
 function settleUpTo(pending: PendingConfirms, number: number, outcome: ConfirmOutcome): void {
   for (let entry = pending.first(); entry !== undefined && entry.number <= number; entry = pending.first()) {
-    pending.end(entry)?.settle(entry.copy, outcome);
+    pending.close(entry)?.settle(entry.copy, outcome);
   }
 }
 

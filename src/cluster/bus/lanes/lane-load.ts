@@ -19,7 +19,7 @@ export const laneDeliveryWeight = 4;
 
 interface ChargedEvent {
   readonly number: number;
-  readonly end: () => void;
+  readonly releaseCharge: () => void;
 }
 
 /**
@@ -44,14 +44,17 @@ export class LaneLoad {
   }
 
   /**
-   * Charges the event with sequence number `number`, for which the peer was chosen in `groups` groups. Ignores it
+   * Charges the event with sequence number `number`, for which the peer was chosen in `groupCount` groups. Ignores it
    * unless it belongs to a tenant and has at least two groups.
    */
-  add(number: number, topic: string, groups: number, link: Link | undefined): void {
-    const tenant = groups < 2 ? undefined : findBusTenant(topic);
+  add(number: number, topic: string, groupCount: number, link: Link | undefined): void {
+    const tenant = groupCount < 2 ? undefined : findBusTenant(topic);
     if (tenant === undefined) return;
     const weight = link?.peer.capabilities.has(groupAcksCapability) === true ? laneDeliveryWeight : 1;
-    this.#events.push({ number, end: tenantTurnsOf(this.#clock).countRemote(tenant, groups * weight) });
+    this.#events.push({
+      number,
+      releaseCharge: tenantTurnsOf(this.#clock).countUnacknowledged(tenant, groupCount * weight),
+    });
   }
 
   /**
@@ -61,7 +64,7 @@ export class LaneLoad {
   settle(number: number): void {
     for (let first = this.#events.peek(); first && first.number <= number; first = this.#events.peek()) {
       this.#events.shift();
-      first.end();
+      first.releaseCharge();
     }
   }
 }

@@ -41,13 +41,13 @@ export interface OutEvent {
 }
 
 /**
- * Writes the start of a record of the kind `recordKind.won`, which names the groups for which the publisher chose the
+ * Writes the start of a record of the kind `recordKind.chosenGroups`, which names the groups for which the publisher chose the
  * receiving node. The body of the event MUST follow.
  */
-export function writeWonHead(frame: ByteWriter, event: OutEvent, won: readonly string[]): void {
+export function writeWonHead(frame: ByteWriter, event: OutEvent, chosenGroups: readonly string[]): void {
   bodyWriter.reset();
-  bodyWriter.varint(won.length);
-  for (const group of won) bodyWriter.text(group);
+  bodyWriter.varint(chosenGroups.length);
+  for (const group of chosenGroups) bodyWriter.text(group);
   frame.u8(recordKind.won);
   frame.varint(bodyWriter.length + event.end - event.bodyStart + (event.rest?.length ?? 0));
   frame.bytes(bodyWriter.view());

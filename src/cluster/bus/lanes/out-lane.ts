@@ -79,7 +79,7 @@ export class OutLane implements LaneStreamOwner {
   readonly #frames: LaneFrames;
   readonly #confirms: LaneConfirms;
   /** Counts unacknowledged events against their tenants, so that a tenant who floods the lane can be paused. */
-  readonly #load: LaneLoad;
+  readonly #tenantCharges: LaneLoad;
   /** Confirms events once the operating system has accepted them. */
   readonly #writtenWatch: WrittenWatch;
   /** Detects that the peer keeps aborting the channel at the same event. */
@@ -96,7 +96,7 @@ export class OutLane implements LaneStreamOwner {
   #isFlushScheduled = false;
   /** True if `hasCapacity` returned false and `onCapacity` has not been called since. */
   #wasFull = false;
-  /** The chunk of memory that `#bytesOf` has last counted in full. */
+  /** The chunk of memory that `#retainedBytesOf` has last counted in full. */
   #lastChargedChunk: Uint8Array | undefined;
   /** Bytes accepted since frames were last written. */
   #unsentBytes = 0;
@@ -114,7 +114,7 @@ export class OutLane implements LaneStreamOwner {
     this.#window = new SendWindow(options.window, releaseChunk);
     this.#frames = new LaneFrames(this.#window, options.batchMax, (event) => this.#countResent(event));
     this.#confirms = new LaneConfirms(options.node);
-    this.#load = new LaneLoad(host.clock);
+    this.#tenantCharges = new LaneLoad(host.clock);
     this.#writtenWatch = new WrittenWatch(host.clock, this.#confirms);
     this.#windowId = options.windowId();
   }
@@ -158,7 +158,7 @@ export class OutLane implements LaneStreamOwner {
    */
   accept(event: OutEvent): boolean {
     const isClosed = this.#phase !== 'open' || (event.confirm !== undefined && this.#confirms.isFull);
-    const number = isClosed ? undefined : this.#window.accept(event, this.#bytesOf(event));
+    const number = isClosed ? undefined : this.#window.accept(event, this.#retainedBytesOf(event));
     if (number !== undefined) event.chunk.hold();
     // With `later`, the publisher decides when to flush, so that it can batch events.
     if (event.later !== undefined) event.later(this.#requestFlush);
@@ -168,7 +168,7 @@ export class OutLane implements LaneStreamOwner {
       return false;
     }
     this.accepted += 1;
-    if (event.won !== undefined) this.#load.add(number, event.topic, event.won.length, this.#link);
+    if (event.won !== undefined) this.#tenantCharges.add(number, event.topic, event.won.length, this.#link);
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
     this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
     // Write early in a long turn, so that the link can send and the peer can read while this side keeps publishing.
@@ -181,11 +181,11 @@ export class OutLane implements LaneStreamOwner {
    * (`bytes`), and any one of them retains all of it. So the first event of a chunk counts for the whole chunk, and the
    * others only for their overhead. A chunk above `retainedBytesMax` has only one event.
    */
-  #bytesOf({ bytes, rest }: OutEvent): number {
-    if (rest !== undefined) return entryBytes + bytes.length + rest.length;
-    if (bytes === this.#lastChargedChunk) return entryBytes;
+  #retainedBytesOf({ bytes, rest: externalValue }: OutEvent): number {
+    if (externalValue !== undefined) return eventOverheadBytes + bytes.length + externalValue.length;
+    if (bytes === this.#lastChargedChunk) return eventOverheadBytes;
     if (bytes.length <= retainedBytesMax) this.#lastChargedChunk = bytes;
-    return entryBytes + bytes.length;
+    return eventOverheadBytes + bytes.length;
   }
 
   /** Opens the lane on a link that has come up. */
@@ -250,7 +250,7 @@ export class OutLane implements LaneStreamOwner {
       const number = reader.varint();
       if (reader.ok && this.#window.acknowledge(number)) {
         this.#confirms.delivered(number);
-        this.#load.settle(number);
+        this.#tenantCharges.settle(number);
         if (this.#window.unsentCount > 0) this.#flushLater();
       }
     } else if (kind === recordKind.handled) {
@@ -318,7 +318,7 @@ export class OutLane implements LaneStreamOwner {
     // Stop counting the sent events against their tenants now. The window may have evicted some, which are never
     // resent. Only the acknowledgement of a later event would cover those, and until then their tenants could stay
     // paused.
-    this.#load.settle(this.#window.sent);
+    this.#tenantCharges.settle(this.#window.sent);
     if (isWindowKnown) {
       const uncertainRange = this.#window.resume(received);
       this.#confirms.delivered(this.#window.acked);
@@ -371,7 +371,7 @@ export class OutLane implements LaneStreamOwner {
   #resetWindow(retainsUnsent = false): readonly OutEvent[] {
     const { unknown, unsent } = this.#window.abandon();
     // Release the tenants' charges for all events.
-    this.#load.settle(Infinity);
+    this.#tenantCharges.settle(Infinity);
     const neverSent = new Set(unsent.map((event) => event.confirm));
     this.#frames.lastAnnounced = 0;
     if (unknown !== undefined) this.#host.onUnknown(this, unknown);
@@ -448,7 +448,7 @@ const inFlightLimitMin = 4 * ackEventsMax;
 const eagerFlushBytes = 8300;
 
 /** Estimated memory overhead of a queued event, in addition to its encoded bytes. */
-const entryBytes = 64;
+const eventOverheadBytes = 64;
 
 const reopenMs = 200;
 

@@ -66,20 +66,20 @@ export class PendingConfirms {
   }
 
   /** Closes a confirmation. Returns its listener, or `undefined` if it was closed before. */
-  end(entry: PendingConfirm): ConfirmListener | undefined {
-    const { confirming } = entry;
-    if (confirming === undefined) return undefined;
+  close(entry: PendingConfirm): ConfirmListener | undefined {
+    const { confirming: listener } = entry;
+    if (listener === undefined) return undefined;
     entry.confirming = undefined;
     this.#size -= 1;
-    return confirming;
+    return listener;
   }
 
   /** Closes all confirmations. Returns their listeners and recipients. */
   takeAll(): readonly (readonly [ConfirmListener, EventCopy])[] {
     const closed: (readonly [ConfirmListener, EventCopy])[] = [];
     for (const entry of this.#items) {
-      const confirming = this.end(entry);
-      if (confirming !== undefined) closed.push([confirming, entry.copy]);
+      const listener = this.close(entry);
+      if (listener !== undefined) closed.push([listener, entry.copy]);
     }
     this.#items.length = 0;
     this.#head = 0;

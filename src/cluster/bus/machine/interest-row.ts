@@ -125,7 +125,7 @@ export function writePatternInterest(interest: PatternInterest): Uint8Array {
 export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefined {
   const reader = new ByteReader(bytes);
   if (reader.u8() < rowVersion) return undefined;
-  const plain = reader.varint();
+  const ungroupedCount = reader.varint();
   const count = reader.varint();
   const parsedGroups: (GroupInterest | undefined)[] = [];
   for (let index = 0; index < count && reader.ok; index += 1) {
@@ -145,7 +145,7 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
     if (group !== undefined) groups.push(hasOldName ? { ...group, hasOldName } : group);
   }
   const ids = readIds(reader);
-  return { plain, groups, ...(isUnsure && { isUnsure }), ...(ids && { ids }) };
+  return { plain: ungroupedCount, groups, ...(isUnsure && { isUnsure }), ...(ids && { ids }) };
 }
 
 /**

@@ -19,15 +19,15 @@ export type SummaryChange = (row: InterestKey, hash: number | undefined, by: 1 |
  */
 export class PatternSummary {
   readonly #onChange: SummaryChange;
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, PatternEntry>();
   readonly #rows = new Map<string, Row>();
   /**
    * Reference counts of all templates of the wildcard patterns that have a row of their own. A new pattern that fits
    * one of them is announced as a hash.
    */
-  readonly #templates = new Map<string, number>();
+  readonly #candidateTemplates = new Map<string, number>();
   /** The templates that have hash rows, with the number of those rows. */
-  readonly #usedTemplates = new Map<string, number>();
+  readonly #hashedTemplates = new Map<string, number>();
   #topicRowCount = 0;
   #wildcardRowCount = 0;
   /** Number of patterns that are in no row because a limit was reached. */
@@ -46,12 +46,12 @@ export class PatternSummary {
   add(pattern: string): boolean {
     const existing = this.#entries.get(pattern);
     if (existing !== undefined) {
-      existing.count += 1;
+      existing.referenceCount += 1;
       return false;
     }
     const position = this.#findPosition(pattern);
     const row = position === undefined ? undefined : this.#addToRow(position);
-    this.#entries.set(pattern, { count: 1, row, hash: position?.hash });
+    this.#entries.set(pattern, { referenceCount: 1, row, hash: position?.hash });
     if (row === undefined) this.#omittedCount += 1;
     else this.#onChange(row.key, position?.hash, 1);
     return true;
@@ -60,23 +60,23 @@ export class PatternSummary {
   delete(pattern: string): void {
     const entry = this.#entries.get(pattern);
     if (entry === undefined) return;
-    entry.count -= 1;
-    if (entry.count === 0) this.#remove(pattern, entry);
+    entry.referenceCount -= 1;
+    if (entry.referenceCount === 0) this.#remove(pattern, entry);
   }
 
   clear(): void {
     for (const [pattern, entry] of this.#entries) this.#remove(pattern, entry);
   }
 
-  #remove(pattern: string, { row, hash }: Entry): void {
+  #remove(pattern: string, { row, hash }: PatternEntry): void {
     this.#entries.delete(pattern);
     if (row === undefined) {
       this.#omittedCount -= 1;
       return;
     }
     this.#onChange(row.key, hash, -1);
-    row.size -= 1;
-    if (row.size > 0) return;
+    row.patternCount -= 1;
+    if (row.patternCount > 0) return;
     this.#rows.delete(interestKeyToString(row.key));
     this.#countRow(row.key, -1);
   }
@@ -104,9 +104,9 @@ export class PatternSummary {
     // Older nodes ignore a hash row whose pattern contains a Unicode line separator, so such a pattern gets no template
     // and needs a row of its own.
     const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(pattern, segments);
-    let template = templates.find(({ text }) => this.#usedTemplates.has(text));
-    if (template === undefined && this.#wildcardRowCount + this.#usedTemplates.size >= wildcardsMax) return undefined;
-    template ??= templates.find(({ text }) => this.#templates.has(text));
+    let template = templates.find(({ text }) => this.#hashedTemplates.has(text));
+    if (template === undefined && this.#wildcardRowCount + this.#hashedTemplates.size >= wildcardsMax) return undefined;
+    template ??= templates.find(({ text }) => this.#candidateTemplates.has(text));
     if (template === undefined) return { key: { kind: 'events', pattern }, hash: undefined };
     const { index } = template;
     const hash = hashText(segments[index] ?? '');
@@ -121,24 +121,24 @@ export class PatternSummary {
     let row = this.#rows.get(text);
     if (row === undefined) {
       if (this.#rows.size >= rowsMax) return undefined;
-      row = { key, size: 0 };
+      row = { key, patternCount: 0 };
       this.#rows.set(text, row);
       this.#countRow(key, 1);
     }
-    if (row.size >= rowHashesMax) return undefined;
-    row.size += 1;
+    if (row.patternCount >= rowHashesMax) return undefined;
+    row.patternCount += 1;
     return row;
   }
 
   #countRow(key: InterestKey, by: 1 | -1): void {
     if (key.kind === 'indexed') {
-      adjustCount(this.#usedTemplates, replaceSegment(topicToSegments(key.pattern), key.index, '{}'), by);
+      adjustCount(this.#hashedTemplates, replaceSegment(topicToSegments(key.pattern), key.index, '{}'), by);
     }
     if (key.kind !== 'events') return;
     if (key.pattern.includes('*')) {
       this.#wildcardRowCount += by;
       for (const { text } of toTemplates(key.pattern, topicToSegments(key.pattern))) {
-        adjustCount(this.#templates, text, by);
+        adjustCount(this.#candidateTemplates, text, by);
       }
     } else this.#topicRowCount += by;
   }
@@ -152,11 +152,11 @@ interface RowPosition {
 
 interface Row {
   readonly key: InterestKey;
-  size: number;
+  patternCount: number;
 }
 
-interface Entry {
-  count: number;
+interface PatternEntry {
+  referenceCount: number;
   /** Undefined if the pattern was omitted because of a limit. */
   readonly row: Row | undefined;
   readonly hash: number | undefined;

@@ -57,7 +57,7 @@ export class ReceiveWindow {
   }
 
   /** Counts one received event. Returns its sequence number, or `undefined` for a duplicate. */
-  event(): number | undefined {
+  countEvent(): number | undefined {
     this.#cursor += 1;
     if (this.#cursor <= this.#last) {
       this.#duplicates += 1;

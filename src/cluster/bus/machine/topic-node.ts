@@ -112,8 +112,8 @@ function walkChildren<T extends object>(below: Children<T>, topic: TopicScan, at
   if (star !== undefined) walkTopic(star, topic, at + 1, found);
 }
 
-function leafTailOf<T extends object>({ leafTail: leafRest }: Children<T>): readonly string[] {
-  return leafRest?.segments ?? noSegments;
+function leafTailOf<T extends object>({ leafTail }: Children<T>): readonly string[] {
+  return leafTail?.segments ?? noSegments;
 }
 
 const noSegments: readonly string[] = [];
@@ -126,10 +126,10 @@ export function visitValueSets<T extends object>(
 ): void {
   if (!hasNoValues(node)) visit(node, node.tail === undefined ? path : [...path, ...node.tail.segments]);
   if (node.below === undefined) return;
-  const { segment, child, literals, leafTail: leafRest, star, doubleStar } = node.below;
+  const { segment, child, literals, leafTail, star, doubleStar } = node.below;
   const enter = (key: string, below: TrieNode<T> | T): void => {
     path.push(key);
-    visitValueSets(below instanceof TrieNode ? below : new TrieNode(leafRest, below), path, visit);
+    visitValueSets(below instanceof TrieNode ? below : new TrieNode(leafTail, below), path, visit);
     path.pop();
   };
   if (segment !== undefined && child !== undefined) enter(segment, child);

@@ -24,7 +24,7 @@ import { TopicScan } from './topic-scan.js';
  * is cached. Each value is passed once, however many of its patterns match.
  *
  * Wildcard patterns are stored in a trie of segments. An *exact* topic, a pattern without wildcards, is in either
- * `#singles` or `#slots`, never in both. A *slot* is the entry of one topic: it holds its exact values and caches its
+ * `#exactWithoutSlot` or `#slots`, never in both. A *slot* is the entry of one topic: it holds its exact values and caches its
  * result, which is valid while the slot has the current `#generation`. Changing a wildcard pattern invalidates all
  * results, and changing an exact topic only its own.
  *
@@ -44,23 +44,23 @@ export class TopicTrie<T extends object, M> {
    * Exact topics that have one value and were never looked up, so they need no slot. This is the common case on a node
    * with a million topics.
    */
-  readonly #singles = new Map<string, T>();
+  readonly #exactWithoutSlot = new Map<string, T>();
   readonly #root = new TrieNode<T>(undefined);
   /** Shares equal pattern suffixes (*tails*) among the leaves of the trie. */
   readonly #tails = new PatternTails();
   /** Ring of the slots that were created as cache entries. `#evictAt` points to the oldest. */
-  readonly #cached: Slot<T, M>[] = [];
+  readonly #cacheRing: Slot<T, M>[] = [];
   /** Slots by topic as callers write it, which may differ from the normal form. Cleared when there are too many. */
   readonly #spellings = new Map<string, Slot<T, M>>();
   /**
    * Hashes of recently looked up topics, which `#isRepeated` uses to admit a topic to the cache on its second lookup.
    */
-  readonly #seen = new Uint32Array(admissionFilterSize);
+  readonly #seenHashes = new Uint32Array(admissionFilterSize);
   readonly #scan = new TopicScan();
   /** Scratch array for the matches of the current topic. */
   readonly #found: TrieMatches<T> = [];
   /** The slot of the previous lookup. Events of one topic often follow each other. */
-  #last: Slot<T, M> | undefined;
+  #lastSlot: Slot<T, M> | undefined;
   #evictAt = 0;
   /** State of the pseudo-random generator that `#isRepeated` uses. */
   #randomState = 0;
@@ -167,11 +167,11 @@ export class TopicTrie<T extends object, M> {
    * with no allocation.
    */
   find(topic: string): TopicMatch<M> {
-    const last = this.#last;
+    const last = this.#lastSlot;
     if (last !== undefined && last.topic === topic && last.generation === this.#generation) return last;
     const slot = this.#spellings.get(topic) ?? this.#slots.get(topic);
     if (slot === undefined || slot.generation !== this.#generation) return this.#findUncached(topic);
-    this.#last = slot;
+    this.#lastSlot = slot;
     return slot;
   }
 
@@ -201,7 +201,7 @@ export class TopicTrie<T extends object, M> {
   #collectExact(pattern: TopicPattern, found: Set<T>): void {
     const { segments } = pattern;
     const prefix = literalPrefix(segments);
-    for (const [topic, value] of this.#singles) {
+    for (const [topic, value] of this.#exactWithoutSlot) {
       if (!topic.startsWith(prefix)) continue;
       if (patternsOverlap(segments, topicToSegments(topic))) found.add(value);
     }
@@ -213,9 +213,9 @@ export class TopicTrie<T extends object, M> {
 
   #addExact(topic: string, value: T): boolean {
     const slot = this.#slots.get(topic);
-    const single = this.#singles.get(topic);
+    const single = this.#exactWithoutSlot.get(topic);
     if (slot === undefined && single === undefined) {
-      this.#singles.set(topic, value);
+      this.#exactWithoutSlot.set(topic, value);
       this.#exactCount += 1;
       return true;
     }
@@ -228,8 +228,8 @@ export class TopicTrie<T extends object, M> {
   }
 
   #removeExact(topic: string, value: T): boolean {
-    if (this.#singles.get(topic) === value) {
-      this.#singles.delete(topic);
+    if (this.#exactWithoutSlot.get(topic) === value) {
+      this.#exactWithoutSlot.delete(topic);
       this.#exactCount -= 1;
       return true;
     }
@@ -242,11 +242,11 @@ export class TopicTrie<T extends object, M> {
     return true;
   }
 
-  /** Promotes a topic from `#singles` to a slot. Returns `undefined` if it is not in `#singles`. */
+  /** Promotes a topic from `#exactWithoutSlot` to a slot. Returns `undefined` if it is not in `#exactWithoutSlot`. */
   #promoteToSlot(topic: string): Slot<T, M> | undefined {
-    const single = this.#singles.size === 0 ? undefined : this.#singles.get(topic);
+    const single = this.#exactWithoutSlot.size === 0 ? undefined : this.#exactWithoutSlot.get(topic);
     if (single === undefined) return undefined;
-    this.#singles.delete(topic);
+    this.#exactWithoutSlot.delete(topic);
     const slot = createSlot<T, M>(topic, this.#emptyResult);
     slot.one = single;
     this.#slots.set(topic, slot);
@@ -275,7 +275,7 @@ export class TopicTrie<T extends object, M> {
     return newSlot;
   }
 
-  /** Removes a slot. Generation 0 is never current, so stale references in `#spellings` and `#last` do not use it. */
+  /** Removes a slot. Generation 0 is never current, so stale references in `#spellings` and `#lastSlot` do not use it. */
   #drop(slot: Slot<T, M>): void {
     slot.generation = 0;
     this.#slots.delete(slot.topic);
@@ -295,11 +295,11 @@ export class TopicTrie<T extends object, M> {
     if (this.#wildcardCount > 0) walkTopic(this.#root, this.#scan, 0, found);
     const first = found[0];
     const isOnlyMatch = found.length === 1 && (slot === undefined || hasNoValues(slot));
-    // Fast path for exactly one matching value. A match is either a value or a trie node, and a node's `first.one` is
+    // Fast path for exactly one matching value. A match is either a value or a trie node, and a node's `first.soleValue` is
     // set only if it has a single value.
-    const one = first instanceof TrieNode ? first.one : first;
-    if (!isOnlyMatch || one === undefined) return this.#matchAll(slot, topic);
-    return this.#buildOne(one) ?? this.#matchAll(slot, topic);
+    const soleValue = first instanceof TrieNode ? first.one : first;
+    if (!isOnlyMatch || soleValue === undefined) return this.#matchAll(slot, topic);
+    return this.#buildOne(soleValue) ?? this.#matchAll(slot, topic);
   }
 
   #matchAll(slot: Slot<T, M> | undefined, topic: string): M {
@@ -315,28 +315,28 @@ export class TopicTrie<T extends object, M> {
   }
 
   /**
-   * True if the topic was probably looked up before, according to `#seen`. An occupied entry is replaced only half of
+   * True if the topic was probably looked up before, according to `#seenHashes`. An occupied entry is replaced only half of
    * the time: devices report in rotation, so two that share an entry would otherwise displace each other forever.
    */
   #isRepeated(hash: number): boolean {
     const at = hash & (admissionFilterSize - 1);
-    const seen = this.#seen[at];
+    const seen = this.#seenHashes[at];
     if (seen === hash) return true;
     // A linear congruential generator.
     this.#randomState = (Math.imul(this.#randomState, 1_664_525) + 1_013_904_223) & randomMask;
-    if (seen === 0 || this.#randomState > randomMask / 2) this.#seen[at] = hash;
+    if (seen === 0 || this.#randomState > randomMask / 2) this.#seenHashes[at] = hash;
     return false;
   }
 
   #addToCache(slot: Slot<T, M>): void {
     slot.cached = true;
     this.#slots.set(slot.topic, slot);
-    if (this.#cached.length < this.#cacheMax) {
-      this.#cached.push(slot);
+    if (this.#cacheRing.length < this.#cacheMax) {
+      this.#cacheRing.push(slot);
       return;
     }
-    const old = this.#cached[this.#evictAt];
-    this.#cached[this.#evictAt] = slot;
+    const old = this.#cacheRing[this.#evictAt];
+    this.#cacheRing[this.#evictAt] = slot;
     this.#evictAt = (this.#evictAt + 1) % this.#cacheMax;
     if (old === undefined) return;
     old.cached = false;
@@ -371,7 +371,7 @@ interface Slot<T, M> extends ValueSet<T> {
   match: M;
   /** The trie's generation when `match` was made; 0 is never current. */
   generation: number;
-  /** True while the slot is in the `#cached` ring. */
+  /** True while the slot is in the `#cacheRing` ring. */
   cached: boolean;
 }
 

@@ -126,8 +126,8 @@ export class Outgoing {
       stream.requestEnd = this.#buffer.encodedBytes;
     } else {
       stream.requestEnd = Infinity;
-      const joined = prefix < 0 ? metadata : withPrefix(prefix, metadata);
-      this.#longPayloads.add(stream, longPayload({ type, flags: 0, credit, metadata: joined, data }));
+      const prefixedMetadata = prefix < 0 ? metadata : withPrefix(prefix, metadata);
+      this.#longPayloads.add(stream, longPayload({ type, flags: 0, credit, metadata: prefixedMetadata, data }));
     }
     this.#onFrameWritten();
   }
@@ -159,7 +159,7 @@ export class Outgoing {
   }
 
   /** Queues an item whose data is in two parts. */
-  joined(stream: RsocketStream, data: Uint8Array, rest: Uint8Array): void {
+  twoPartPayload(stream: RsocketStream, data: Uint8Array, rest: Uint8Array): void {
     this.#longPayloads.add(
       stream,
       longPayload({ type: typePayload, flags: flagNext, credit: 0, metadata: emptyBytes, data }, rest),
@@ -280,10 +280,10 @@ export class Outgoing {
     }
   }
 
-  #requestFlush(isLone = false): void {
+  #requestFlush(isOnlyFrame = false): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
-    this.#flushSoon(isLone);
+    this.#flushSoon(isOnlyFrame);
   }
 }
 

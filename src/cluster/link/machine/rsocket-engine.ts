@@ -322,7 +322,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   }
 
   sendJoined(stream: RsocketStream, head: Uint8Array, rest: Uint8Array): void {
-    if (this.#state === 'open') this.#outgoing.joined(stream, head, rest);
+    if (this.#state === 'open') this.#outgoing.twoPartPayload(stream, head, rest);
   }
 
   /** True if sending this data would retain a reference to it instead of copying it. */

@@ -19,7 +19,7 @@ export interface SyncPeer {
    * Maximum size of a response to this sender. A sender address can be forged, so a long response to a short request
    * could be used to flood a victim. Unlimited for a sender that proved to have the cluster key.
    */
-  readonly answerBytesMax?: number;
+  readonly responseBytesMax?: number;
 }
 
 /**
@@ -43,11 +43,11 @@ export class AntiEntropy {
   readonly #outbox: Outbox;
   readonly #pickedSlots: number[] = [];
   /** Earliest time at which a differing digest triggers a request. */
-  #nextPullAt: MonotonicMs;
+  #nextRequestAt: MonotonicMs;
   /** Current interval between requests. It grows while completed requests change nothing. */
   #waitMs: number;
   /** Time of the next *eager* request, one that is sent without a differing digest, or infinity if none is planned. */
-  #nextEagerPullAt = Number.POSITIVE_INFINITY;
+  #nextEagerRequestAt = Number.POSITIVE_INFINITY;
   /** End of the period after joining in which this node sends eager requests. */
   #eagerUntil: MonotonicMs;
   /** The peer of the last request, until its `sync-end` arrives. */
@@ -69,7 +69,7 @@ export class AntiEntropy {
     this.#parts = parts;
     this.#memberStates = memberStates;
     this.#outbox = outbox;
-    this.#nextPullAt = now;
+    this.#nextRequestAt = now;
     this.#requestedAt = now;
     this.#waitMs = parts.options.syncPeriodMs;
     this.#responseRateLimit = new RateLimit(parts.options.syncPacketsPerSecond);
@@ -78,7 +78,7 @@ export class AntiEntropy {
 
   /** When `tick` has work to do. */
   get nextAt(): number {
-    return this.#nextEagerPullAt;
+    return this.#nextEagerRequestAt;
   }
 
   /** True once this node knows as many members as the nodes that responded to its join. Stays false if none did. */
@@ -92,10 +92,10 @@ export class AntiEntropy {
    * Sends a new node's first request, in which it introduces itself and requests all members. The request is repeated,
    * also to other nodes, until it gets a response.
    */
-  pullFirst(now: MonotonicMs, peer: SyncPeer, out: SwimEffects): void {
+  requestFirstSync(now: MonotonicMs, peer: SyncPeer, out: SwimEffects): void {
     if (!this.hasCaughtUp) {
       if (this.#joinResponders.size < joinRespondersMax) this.#joinResponders.set(peer.address, peer);
-      this.#nextEagerPullAt = Math.min(this.#nextEagerPullAt, after(now, this.#initialRetryMs()));
+      this.#nextEagerRequestAt = Math.min(this.#nextEagerRequestAt, after(now, this.#initialRetryMs()));
     }
     this.#sendRequest(now, { peer, introduces: true }, out);
   }
@@ -107,14 +107,14 @@ export class AntiEntropy {
   beginEagerly(now: MonotonicMs): void {
     if (!this.#parts.options.digestSync) return;
     this.#eagerUntil = after(now, eagerMs);
-    this.#nextEagerPullAt = after(now, this.#eagerWaitMs());
+    this.#nextEagerRequestAt = after(now, this.#eagerWaitMs());
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
-    if (now < this.#nextEagerPullAt) return;
+    if (now < this.#nextEagerRequestAt) return;
     const isInitialSync = this.#joinResponders.size > 0;
     const waitMs = isInitialSync ? this.#initialRetryMs() : this.#eagerWaitMs();
-    this.#nextEagerPullAt = now < this.#eagerUntil ? after(now, waitMs) : Number.POSITIVE_INFINITY;
+    this.#nextEagerRequestAt = now < this.#eagerUntil ? after(now, waitMs) : Number.POSITIVE_INFINITY;
     const { table, random, self } = this.#parts;
     const isOther = (slot: number): boolean => table.isAlive(slot) && table.nameOf(slot) !== self.life.name;
     pickSlots(random, { capacity: table.capacity, count: 1 }, isOther, this.#pickedSlots);
@@ -136,16 +136,16 @@ export class AntiEntropy {
       this.#resetBackoff(now);
       return;
     }
-    if (now < this.#earliestPullAt(digest)) return;
+    if (now < this.#earliestRequestAt(digest)) return;
     // While the table is still changing, a small difference is probably an update that gossip is about to deliver. A
     // large difference needs a request in any case.
     const isSettled = now - this.#memberStates.changedAt > options.gossipPeriodMs * settledRounds;
     if (!isSettled && Math.abs(digest.count - table.liveCount) <= smallDifference) return;
-    this.pull(now, peer, out);
+    this.requestSync(now, peer, out);
   }
 
   /** Requests everything that differs. */
-  pull(now: MonotonicMs, peer: SyncPeer, out: SwimEffects): void {
+  requestSync(now: MonotonicMs, peer: SyncPeer, out: SwimEffects): void {
     this.#sendRequest(now, { peer, introduces: false }, out);
   }
 
@@ -161,7 +161,7 @@ export class AntiEntropy {
     // Back off only if the previous request got a response and the table has not changed since.
     if (table.hash !== this.#hashAtRequest) this.#waitMs = options.syncPeriodMs;
     else if (this.#hasResponse) this.#waitMs = retryDelayMs({ backoffMs: this.#waitMs, backoffMaxMs: waitMsMax }, 1);
-    this.#nextPullAt = after(now, this.#waitMs);
+    this.#nextRequestAt = after(now, this.#waitMs);
     this.#requestedAt = now;
     this.#pendingPeer = peer;
     this.#hasResponse = false;
@@ -178,9 +178,13 @@ export class AntiEntropy {
     // this request, learns of the node from the `alive`, and responds to the next one.
     const selfAlive = { kind: 'alive', life: self.life, incarnation: self.incarnation } as const;
     const sync = { kind: 'sync', bits, leaves } as const;
-    // `share` is the fraction of a datagram to which an unencrypted request is padded. The responder limits its
+    // `minLengthFraction` is the fraction of a datagram to which an unencrypted request is padded. The responder limits its
     // response to a multiple of the request's size, so a full datagram allows the longest one.
-    this.#outbox.sendRequest({ ...peer, share: 1 }, introduces ? [selfAlive, sync] : [sync, selfAlive], out);
+    this.#outbox.sendRequest(
+      { ...peer, minLengthFraction: 1 },
+      introduces ? [selfAlive, sync] : [sync, selfAlive],
+      out,
+    );
   }
 
   /**
@@ -192,7 +196,8 @@ export class AntiEntropy {
     const freePackets = Math.floor(this.#responseRateLimit.available(now));
     if (peer.slot < 0) this.#sendLaterGeneration(peer, out);
     // Reserve one datagram for `sync-end`, so that the response never exceeds what the length of the request allows.
-    const allowedPackets = Math.floor((peer.answerBytesMax ?? Number.POSITIVE_INFINITY) / options.datagramMaxBytes) - 1;
+    const allowedPackets =
+      Math.floor((peer.responseBytesMax ?? Number.POSITIVE_INFINITY) / options.datagramMaxBytes) - 1;
     if (peer.slot < 0 || freePackets < 1 || allowedPackets < 1) {
       counts[peer.slot >= 0 && allowedPackets < 1 ? 'drop-amplifying' : 'sync-refused'] += 1;
       return;
@@ -200,14 +205,14 @@ export class AntiEntropy {
     counts['sync-answered'] += 1;
     const packetsMax = Math.max(1, Math.min(options.syncPacketsMax, freePackets, allowedPackets));
     const slots = this.#slotsThatDiffer(sync);
-    const { sent, packets } = this.#outbox.stream({ ...peer, packetsMax }, this.#records(slots), out);
+    const { sent, packets } = this.#outbox.sendInBatches({ ...peer, packetsMax }, this.#records(slots), out);
     this.#responseRateLimit.spend(packets, now);
     const { liveCount: count, hash } = table;
-    const selected = slots.length + slots.filter((slot) => this.#findSuspicion(slot) !== undefined).length;
+    const messageCount = slots.length + slots.filter((slot) => this.#findSuspicion(slot) !== undefined).length;
     this.#outbox.toAddress(
       peer.address,
       peer.slot,
-      [{ kind: 'sync-end', count, hash, truncated: sent < selected }],
+      [{ kind: 'sync-end', count, hash, truncated: sent < messageCount }],
       out,
     );
   }
@@ -237,8 +242,8 @@ export class AntiEntropy {
     if (end.truncated) {
       // The peer has more members to send. If the table is unchanged, the records of this response may still be on
       // their way, and an immediate request would fetch the same ones again. In that case, wait a little.
-      if (table.hash !== this.#hashAtRequest) this.pull(now, peer, out);
-      else this.#nextEagerPullAt = Math.min(this.#nextEagerPullAt, after(now, this.#waitMs / 4));
+      if (table.hash !== this.#hashAtRequest) this.requestSync(now, peer, out);
+      else this.#nextEagerRequestAt = Math.min(this.#nextEagerRequestAt, after(now, this.#waitMs / 4));
       return;
     }
     const { liveCount: count, hash } = table;
@@ -248,18 +253,18 @@ export class AntiEntropy {
   /** Resets the backoff, because another node has the same table. */
   #resetBackoff(now: MonotonicMs): void {
     this.#waitMs = this.#parts.options.syncPeriodMs;
-    if (this.#nextPullAt - now > this.#waitMs) this.#nextPullAt = after(now, this.#waitMs);
+    if (this.#nextRequestAt - now > this.#waitMs) this.#nextRequestAt = after(now, this.#waitMs);
   }
 
   /**
    * Earliest time for a request to a node with this digest. The backoff is capped if that node knows far more members
    * than this one. Earlier requests may have changed nothing only because they went to nodes that knew just as few.
    */
-  #earliestPullAt(digest: Digest): number {
+  #earliestRequestAt(digest: Digest): number {
     const { table, options } = this.#parts;
     const isFull = table.liveCount + table.goneCount >= options.membersMax;
     const isBehind = digest.count - table.liveCount > smallDifference && !isFull;
-    return isBehind ? Math.min(this.#nextPullAt, this.#requestedAt + waitBehindMsMax) : this.#nextPullAt;
+    return isBehind ? Math.min(this.#nextRequestAt, this.#requestedAt + waitBehindMsMax) : this.#nextRequestAt;
   }
 
   /** The next of the nodes that responded to the join, round-robin. */

@@ -4,18 +4,18 @@ interface Update {
   readonly subject: number;
   readonly bytes: Uint8Array;
   /** Transmissions that count towards the limit: the actual ones, plus any that `add` has skipped. */
-  counted: number;
+  countTowardsLimit: number;
   /** Actual transmissions. */
-  sent: number;
+  actualSends: number;
   /** False once the update was replaced or removed. It is then deleted lazily from its list. */
   isCurrent: boolean;
   isFresh: boolean;
 }
 
-/** How long an update is fresh: for the fraction `share` of its transmissions, but for no fewer than `least`. */
+/** How long an update is fresh: for the fraction `transmissionFraction` of its transmissions, but for no fewer than `transmissionsMin`. */
 export interface Freshness {
-  readonly share: number;
-  readonly least: number;
+  readonly transmissionFraction: number;
+  readonly transmissionsMin: number;
 }
 
 /** A datagram that updates are written into. */
@@ -35,7 +35,7 @@ export interface UpdateTarget {
  */
 export class Dissemination {
   readonly #factor: number;
-  readonly #max: number;
+  readonly #updatesMax: number;
   readonly #freshness: Freshness;
   /** One list of updates for each transmission count, oldest first. */
   readonly #queues: Update[][] = [];
@@ -45,7 +45,7 @@ export class Dissemination {
 
   constructor(factor: number, max: number, freshness: Freshness) {
     this.#factor = factor;
-    this.#max = max;
+    this.#updatesMax = max;
     this.#freshness = freshness;
   }
 
@@ -65,30 +65,37 @@ export class Dissemination {
   }
 
   /** How often an update is transmitted in a cluster of this size. */
-  transmissions(members: number): number {
-    return this.#factor * Math.ceil(Math.log10(members + 1));
+  transmissions(memberCount: number): number {
+    return this.#factor * Math.ceil(Math.log10(memberCount + 1));
   }
 
   /**
    * Queues an update, replacing an older one about the same subject.
    *
    * An update that adds little information, such as a second accusation of a suspect, needs fewer transmissions. With
-   * `alreadySent` above 0, it starts as if it had been sent that many times. It never starts ahead of the update that
+   * `skippedSends` above 0, it starts as if it had been sent that many times. It never starts ahead of the update that
    * it replaces, whose information must still reach everyone. Such an update is fresh only while the replaced update
    * would still be.
    */
-  add(subject: number, bytes: Uint8Array, alreadySent = 0): void {
+  add(subject: number, bytes: Uint8Array, skippedSends = 0): void {
     const replaced = this.#bySubject.get(subject);
     const wasFresh = replaced?.isFresh ?? false;
     if (replaced !== undefined) this.#retire(replaced);
-    else if (this.#bySubject.size >= this.#max) this.#dropMostSent();
-    const counted = Math.max(0, Math.min(replaced?.counted ?? alreadySent, alreadySent));
-    const isNew = alreadySent === 0 || replaced === undefined;
-    const isFresh = alreadySent === 0 || wasFresh;
-    const update = { subject, bytes, counted, sent: isNew ? 0 : replaced.sent, isCurrent: true, isFresh };
+    else if (this.#bySubject.size >= this.#updatesMax) this.#dropMostSent();
+    const countTowardsLimit = Math.max(0, Math.min(replaced?.countTowardsLimit ?? skippedSends, skippedSends));
+    const isNew = skippedSends === 0 || replaced === undefined;
+    const isFresh = skippedSends === 0 || wasFresh;
+    const update = {
+      subject,
+      bytes,
+      countTowardsLimit,
+      actualSends: isNew ? 0 : replaced.actualSends,
+      isCurrent: true,
+      isFresh,
+    };
     if (isFresh) this.#freshCount += 1;
     this.#bySubject.set(subject, update);
-    this.#queueFor(counted).push(update);
+    this.#queueFor(countTowardsLimit).push(update);
   }
 
   has(subject: number): boolean {
@@ -103,23 +110,23 @@ export class Dissemination {
   }
 
   /** Packs as many updates as fit, and counts a transmission for each. Returns how many were packed. */
-  pack(target: UpdateTarget, members: number): number {
+  pack(target: UpdateTarget, memberCount: number): number {
     if (this.#bySubject.size === 0) return 0;
-    const limit = this.transmissions(members);
+    const limit = this.transmissions(memberCount);
     let packed = 0;
     // Collect first and count afterwards, so that no update is packed twice.
     const packedUpdates: Update[] = [];
     for (let count = 0; count < this.#queues.length && target.space > updateBytesMin; count += 1) {
       packed += this.#packQueue(count, target, packedUpdates);
     }
-    const { share, least } = this.#freshness;
-    const freshTransmissions = Math.max(least, limit * share);
+    const { transmissionFraction: share, transmissionsMin } = this.#freshness;
+    const freshTransmissions = Math.max(transmissionsMin, limit * share);
     for (const update of packedUpdates) {
-      update.counted += 1;
-      update.sent += 1;
-      if (update.sent >= freshTransmissions) this.#markNotFresh(update);
-      if (update.counted >= limit) this.forget(update.subject);
-      else this.#queueFor(update.counted).push(update);
+      update.countTowardsLimit += 1;
+      update.actualSends += 1;
+      if (update.actualSends >= freshTransmissions) this.#markNotFresh(update);
+      if (update.countTowardsLimit >= limit) this.forget(update.subject);
+      else this.#queueFor(update.countTowardsLimit).push(update);
     }
     return packed;
   }
@@ -137,7 +144,7 @@ export class Dissemination {
   #packQueue(count: number, target: UpdateTarget, packedUpdates: Update[]): number {
     const queue = this.#queues[count] ?? [];
     let packed = 0;
-    let skippedCount = 0;
+    let misfitCount = 0;
     for (let index = queue.length - 1; index >= 0; index -= 1) {
       const update = queue[index];
       if (update === undefined) continue;
@@ -148,8 +155,8 @@ export class Dissemination {
         packedUpdates.push(update);
         packed += 1;
       } else {
-        skippedCount += 1;
-        if (skippedCount >= skippedMax) break;
+        misfitCount += 1;
+        if (misfitCount >= misfitsMax) break;
       }
     }
     return packed;
@@ -176,4 +183,4 @@ export class Dissemination {
 /** No update fits into less space than this. */
 const updateBytesMin = 16;
 /** Number of updates that do not fit after which packing moves on to the next list. */
-const skippedMax = 4;
+const misfitsMax = 4;

@@ -18,7 +18,7 @@ export interface JoinerDeps {
   readonly antiEntropy: AntiEntropy;
   readonly now: MonotonicMs;
   /** Returns a sequence number for a ping, which its response echoes. */
-  drawSeq(): number;
+  nextSeq(): number;
 }
 
 /**
@@ -45,7 +45,7 @@ export class Joiner {
   readonly #nonce: number;
   #phase: SwimPhase = 'idle';
   /** Earliest time at which a report about this node's own address may raise its epoch again. */
-  #mayRenewAt: MonotonicMs;
+  #mayRaiseEpochAt: MonotonicMs;
   /** Sender of the latest `welcome` while joining. The members are pulled from it when this node goes `up`. */
   #lastWelcomeSender: SyncPeer | undefined;
 
@@ -53,7 +53,7 @@ export class Joiner {
     this.#deps = deps;
     this.#nameCheck = new NameCheck(deps.parts, deps.outbox, deps);
     this.#nonce = deps.parts.random.below(0xffff_ffff);
-    this.#mayRenewAt = deps.now;
+    this.#mayRaiseEpochAt = deps.now;
   }
 
   get phase(): SwimPhase {
@@ -68,7 +68,7 @@ export class Joiner {
   enter(phase: SwimPhase, error: SwimError | undefined, out: SwimEffects): void {
     if (phase === this.#phase) return;
     this.#phase = phase;
-    out.phased(phase, error);
+    out.phaseChanged(phase, error);
   }
 
   /** Sends `join` to each address. The first call starts the `joining` phase. */
@@ -135,9 +135,9 @@ export class Joiner {
     // No other node can be running at this node's own address. The report is forged, or is about an earlier run whose
     // clock was ahead, so take a higher epoch. That is rate-limited against forged reports. Skipping one is safe,
     // because a genuine report is repeated.
-    if (now < this.#mayRenewAt) return;
-    this.#mayRenewAt = after(now, renewEveryMs);
-    this.#renewEpoch(generation.epoch, out);
+    if (now < this.#mayRaiseEpochAt) return;
+    this.#mayRaiseEpochAt = after(now, epochRaiseIntervalMs);
+    this.#raiseEpoch(generation.epoch, out);
   }
 
   /** Handles the ack of a ping. Returns true if it belonged to the name check. */
@@ -175,37 +175,37 @@ export class Joiner {
   #onWelcomeWhileJoining(now: MonotonicMs, peer: SyncPeer, { known }: WelcomeMessage, out: SwimEffects): void {
     this.#lastWelcomeSender = peer;
     if (this.#nameCheck.isRunning) return;
-    const { life } = this.#deps.parts.self;
+    const { life: ownGeneration } = this.#deps.parts.self;
     if (known === undefined) {
       this.comeUp(now, out);
       return;
     }
     const isLive = known.status === 'alive' || known.status === 'suspect';
-    if (isLive && known.address !== life.address) {
+    if (isLive && known.address !== ownGeneration.address) {
       this.#nameCheck.start(now, known, out);
       return;
     }
-    if (known.epoch >= life.epoch) this.#renewEpoch(known.epoch, out);
+    if (known.epoch >= ownGeneration.epoch) this.#raiseEpoch(known.epoch, out);
     this.comeUp(now, out);
   }
 
   #onWelcomeWhileUp(now: MonotonicMs, peer: SyncPeer, welcome: WelcomeMessage, out: SwimEffects): void {
     const { parts, memberStates, antiEntropy } = this.#deps;
     const { known } = welcome;
-    const { life, incarnation } = parts.self;
-    if (known?.epoch === life.epoch) {
+    const { life: ownGeneration, incarnation } = parts.self;
+    if (known?.epoch === ownGeneration.epoch) {
       // Refute with a higher incarnation, the update counter within a generation.
       if (known.status !== 'alive' && known.incarnation >= incarnation) memberStates.refute(known.incarnation);
-    } else if (known !== undefined && known.epoch > life.epoch) {
-      this.onLaterOwnGeneration(now, { ...life, epoch: known.epoch, address: known.address }, out);
+    } else if (known !== undefined && known.epoch > ownGeneration.epoch) {
+      this.onLaterOwnGeneration(now, { ...ownGeneration, epoch: known.epoch, address: known.address }, out);
     }
-    if (known?.epoch !== life.epoch || known.status !== 'alive') this.#introduce(now, peer, out);
+    if (known?.epoch !== ownGeneration.epoch || known.status !== 'alive') this.#introduce(now, peer, out);
     else antiEntropy.compare(now, peer, welcome, out);
   }
 
   /** Introduces this node to a peer that does not list it as alive, and requests that peer's members. */
   #introduce(now: MonotonicMs, peer: SyncPeer, out: SwimEffects): void {
-    this.#deps.antiEntropy.pullFirst(now, peer, out);
+    this.#deps.antiEntropy.requestFirstSync(now, peer, out);
   }
 
   /**
@@ -216,7 +216,7 @@ export class Joiner {
     if (verdict === undefined) return false;
     const { other, kind } = verdict;
     if (kind === 'silent') {
-      if (other.epoch >= this.#deps.parts.self.life.epoch) this.#renewEpoch(other.epoch, out);
+      if (other.epoch >= this.#deps.parts.self.life.epoch) this.#raiseEpoch(other.epoch, out);
       this.comeUp(now, out);
       return true;
     }
@@ -230,7 +230,7 @@ export class Joiner {
    * Starts a new generation with an epoch above `epoch`. Does nothing if no higher epoch can be encoded, which only a
    * forged message can cause.
    */
-  #renewEpoch(epoch: number, out: SwimEffects): void {
+  #raiseEpoch(epoch: number, out: SwimEffects): void {
     const { parts, memberStates } = this.#deps;
     if (!hasEpochAbove(epoch)) return;
     // The wall time 0 makes `drawEpoch` ignore the clock, and choose an epoch just above the given one.
@@ -271,4 +271,4 @@ export class Joiner {
  * Minimum interval between epoch changes caused by unverified reports. Other nodes see each new epoch as a new member,
  * so forged messages must not cause a series of them.
  */
-const renewEveryMs = 5000;
+const epochRaiseIntervalMs = 5000;

@@ -8,7 +8,7 @@ import type { MemberStatesOwner } from './member-states-owner.js';
 import type { Accusation, FailedMessage, LeftMessage, RecordMessage, SuspectMessage } from './messages.js';
 import type { Suspicion } from './suspicion.js';
 import type { SwimParts } from './swim-parts.js';
-import { isConfirmed, isExtended } from './verdict.js';
+import { acceptsFailureReport, shouldExtendSuspicion } from './verdict.js';
 
 /**
  * Applies the SWIM state transitions to the member table. It takes the updates of other nodes, which say that a member
@@ -58,21 +58,21 @@ export class MemberStates {
    * came as an `alive` update, not in a sync response.
    */
   applyRecord(now: MonotonicMs, record: RecordMessage, out: SwimEffects): void {
-    const { life, incarnation } = record;
+    const { life: generation, incarnation } = record;
     const { table, self, options, counts, workQueue } = this.#parts;
-    if (life.name === self.life.name) {
+    if (generation.name === self.life.name) {
       this.#applyOwnRecord(now, record, out);
       return;
     }
-    const slot = table.findSlot(life.name);
+    const slot = table.findSlot(generation.name);
     if (slot < 0) {
       if (table.liveCount + table.goneCount >= options.membersMax) counts['drop-table-full'] += 1;
       else this.#addMember(now, record, out);
       return;
     }
     const storedGeneration = table.generationOf(slot);
-    if (life.epoch < storedGeneration.epoch) return;
-    if (life.epoch > storedGeneration.epoch) {
+    if (generation.epoch < storedGeneration.epoch) return;
+    if (generation.epoch > storedGeneration.epoch) {
       if (this.#owner.isUnconfirmed(now, slot, record, out)) return;
       this.#replace(now, slot, record, out);
       return;
@@ -107,14 +107,14 @@ export class MemberStates {
       const suspicion = this.#parts.suspicions.find(slot);
       if (suspicion === undefined) return;
       // Record that this node's own probe has failed too, and notify the suspect directly, so that it can refute.
-      suspicion.own = true;
+      suspicion.hasOwnProbeFailed = true;
       this.#parts.suspectNotices.schedule(suspicion);
       // Two members that saw a refused connection shorten the suspicion. If this node is one, a member that has already
       // declared the suspect failed counts as the second.
       this.#parts.suspicions.countVerdictAsRefusal(suspicion, self.life.name);
     } else if (table.findStatus(slot) === 'failed') {
       // Gossip the accusation anyway, so that nodes that still consider the member alive start their own suspicion.
-      this.#parts.gossip.add(slot, partToBytes({ kind: 'suspect', ...report, refused }));
+      this.#parts.updateQueue.add(slot, partToBytes({ kind: 'suspect', ...report, refused }));
     }
   }
 
@@ -124,11 +124,11 @@ export class MemberStates {
    * so this suspicion is not extended.
    */
   accuseSilent(now: MonotonicMs, slot: number, out: SwimEffects): void {
-    const { table, self, suspicions, gossip } = this.#parts;
+    const { table, self, suspicions, updateQueue: gossip } = this.#parts;
     this.accuse(now, slot, false, out);
     const suspicion = suspicions.find(slot);
     if (suspicion === undefined) return;
-    suspicion.extendableMs = 0;
+    suspicion.extensionMaxMs = 0;
     // The suspicion already has all the confirmations that can shorten it.
     if (suspicion.accusers.length > suspicion.times.confirmations) return;
     // Queue this node's accusation again: only one update is queued per member, so simultaneous accusations can
@@ -140,7 +140,7 @@ export class MemberStates {
 
   /**
    * Applies a report that another node has declared a member failed. With `confirmDeath`, the report alone is not
-   * enough. Until `isConfirmed` finds enough local evidence, it only starts or shortens this node's own suspicion.
+   * enough. Until `acceptsFailureReport` finds enough local evidence, it only starts or shortens this node's own suspicion.
    */
   onFailedReport(now: MonotonicMs, report: Accusation, out: SwimEffects): void {
     const slot = this.#findSubject(now, 'failed', report, out);
@@ -154,10 +154,10 @@ export class MemberStates {
     this.#applySuspicion(now, slot, { kind: 'suspect', ...report, refused: false }, out);
     const suspicion = suspicions.find(slot);
     if (suspicion === undefined) return;
-    // `remover` is the member that has declared the suspect failed. Unknown names do not count.
-    if (table.findSlot(report.from) >= 0) suspicion.remover = report.from;
+    // `declaredFailedBy` is the member that has declared the suspect failed. Unknown names do not count.
+    if (table.findSlot(report.from) >= 0) suspicion.declaredFailedBy = report.from;
     suspicions.countVerdictAsRefusal(suspicion, self.life.name);
-    if (isConfirmed(now, suspicion, this.#parts)) {
+    if (acceptsFailureReport(now, suspicion, this.#parts)) {
       counts['failed-by-others'] += 1;
       this.#remove(now, slot, { kind: 'failed', ...report }, out);
       return;
@@ -185,9 +185,9 @@ export class MemberStates {
   /** Declares members failed whose suspicion has expired. */
   tick(now: MonotonicMs, out: SwimEffects): void {
     const { suspicions, table, self, counts } = this.#parts;
-    for (const suspicion of suspicions.takeDue(now)) {
+    for (const suspicion of suspicions.listExpired(now)) {
       // A suspicion is extended while this node receives nothing at all, which points to its own network.
-      if (isExtended(now, suspicion, this.#parts)) {
+      if (shouldExtendSuspicion(now, suspicion, this.#parts)) {
         counts['suspicion-held'] += 1;
         suspicions.delay(suspicion, after(now, this.#parts.options.gossipPeriodMs));
         continue;
@@ -201,7 +201,7 @@ export class MemberStates {
 
   /** Removes tombstones that are old enough. Returns how many. */
   sweep(now: MonotonicMs): number {
-    const { table, options, gossip, peerLags, wrongVerdicts, lastEpochs } = this.#parts;
+    const { table, options, updateQueue: gossip, peerLags, wrongVerdicts, lastEpochs } = this.#parts;
     let swept = 0;
     for (const slot of table.goneSlots()) {
       if (now - (table.findGoneAt(slot) ?? now) < options.tombstoneMs) break;
@@ -224,7 +224,7 @@ export class MemberStates {
 
   /** Writes this node's own state into the table and spreads it. */
   announce(): void {
-    const { self, table, gossip } = this.#parts;
+    const { self, table, updateQueue: gossip } = this.#parts;
     const slot = table.put(self.life, self.incarnation);
     gossip.add(slot, partToBytes({ kind: 'alive', life: self.life, incarnation: self.incarnation }));
   }
@@ -373,7 +373,7 @@ export class MemberStates {
   }
 
   #applySuspicion(now: MonotonicMs, slot: number, message: SuspectMessage, out: SwimEffects): void {
-    const { table, suspicions, gossip, counts, self } = this.#parts;
+    const { table, suspicions, updateQueue: gossip, counts, self } = this.#parts;
     const currentSuspicion = suspicions.find(slot);
     // Unknown names do not count as accusers.
     const isKnown = message.from === self.life.name || table.findSlot(message.from) >= 0;
@@ -387,7 +387,7 @@ export class MemberStates {
     const suspicion = suspicions.start(now, subject, {
       members: table.liveCount,
       // A member that was wrongly declared failed a short time ago gets the longest timeout.
-      isPatient: this.#parts.options.patientAfterReturn && this.#parts.wrongVerdicts.isRecent(now, slot),
+      wasWronglyRemoved: this.#parts.options.patientAfterReturn && this.#parts.wrongVerdicts.isRecent(now, slot),
     });
     if (isKnown) suspicions.confirm(suspicion, message.from, message.refused);
     counts['suspicion-started'] += 1;
@@ -419,7 +419,7 @@ export class MemberStates {
    * so that `confirmationFactor` takes the place of `retransmitFactor`.
    */
   #skippedTransmissions({ from, refused }: SuspectMessage): number {
-    const { options, gossip, table, self } = this.#parts;
+    const { options, updateQueue: gossip, table, self } = this.#parts;
     // Two reports of a refused connection end a suspicion within half a second, so such a report skips nothing.
     if (refused || from === self.life.name || options.confirmationFactor >= options.retransmitFactor) return 0;
     const transmissions = gossip.transmissions(table.liveCount);
@@ -427,7 +427,7 @@ export class MemberStates {
   }
 
   #remove(now: MonotonicMs, slot: number, update: FailedMessage | LeftMessage, out: SwimEffects): void {
-    const { table, suspicions, gossip } = this.#parts;
+    const { table, suspicions, updateQueue: gossip } = this.#parts;
     suspicions.close(slot);
     if (update.kind === 'left') this.#parts.peerLags.forget(slot);
     this.#reportedLeaves.delete(slot);
@@ -450,7 +450,7 @@ export class MemberStates {
   }
 
   #gossipState(slot: number): void {
-    const { table, gossip } = this.#parts;
+    const { table, updateQueue: gossip } = this.#parts;
     const { name, epoch } = table.generationOf(slot);
     const incarnation = table.incarnationOf(slot);
     if (table.findStatus(slot) === 'left') gossip.add(slot, partToBytes({ kind: 'left', name, epoch, incarnation }));

@@ -18,25 +18,25 @@ interface MetadataFetch {
   readonly version: number;
   readonly bytes: Uint8Array;
   /** One flag for each range that arrived. */
-  readonly got: Uint8Array;
+  readonly receivedFlags: Uint8Array;
   /** Number of ranges that have not arrived. */
-  missing: number;
+  missingCount: number;
   /** Index of the first range that was never requested. */
-  next: number;
+  nextRangeIndex: number;
   retryAt: MonotonicMs;
   /** Number of timeouts since a range last arrived. */
-  tries: number;
+  timeoutCount: number;
   /** How often the complete content did not match its hash. */
-  broken: number;
+  mismatchCount: number;
 }
 
 /**
  * Fetches, caches and serves the metadata of members: bytes with which an application describes its node. Gossip
  * carries only its version, hash and length. When these change, the member's slot (its index in the member table) is
- * queued in `WorkQueue`, and `begin` starts a fetch, for at most `fetchesMax` members at a time.
+ * queued in `WorkQueue`, and `startQueuedFetches` starts a fetch, for at most `fetchesMax` members at a time.
  *
  * A fetch requests fixed-size ranges in a sliding window. The first attempt goes to the member itself, and every second
- * retry to a random alive member. The fetch ends when the content is complete, after `triesMax` retries without
+ * retry to a random alive member. The fetch ends when the content is complete, after `timeoutsMax` retries without
  * progress, or after `mismatchesMax` hash mismatches.
  *
  * Invariant: content is cached only if it matches the gossiped hash, and is returned only while its epoch and version
@@ -62,7 +62,7 @@ export class Metadata {
   /** When `tick` has work to do. Infinity if no fetch is in progress. */
   get nextAt(): number {
     let next = Number.POSITIVE_INFINITY;
-    for (const pull of this.#fetches.values()) next = Math.min(next, pull.retryAt);
+    for (const fetch of this.#fetches.values()) next = Math.min(next, fetch.retryAt);
     return next;
   }
 
@@ -80,7 +80,7 @@ export class Metadata {
   }
 
   /** Starts queued fetches, up to `fetchesMax` in progress. */
-  begin(now: MonotonicMs, out: SwimEffects): void {
+  startQueuedFetches(now: MonotonicMs, out: SwimEffects): void {
     const { workQueue, table } = this.#parts;
     while (workQueue.hasQueuedMetadata && this.#fetches.size < fetchesMax) {
       const slot = workQueue.takeMetadata();
@@ -89,11 +89,22 @@ export class Metadata {
       if (this.find(slot) !== undefined) continue;
       const bytes = new Uint8Array(metadataBytes);
       const ranges = Math.ceil(metadataBytes / this.#rangeBytes);
-      const got = new Uint8Array(ranges);
-      const pull = { slot, epoch, version, bytes, got, missing: ranges, next: 0, retryAt: now, tries: 0, broken: 0 };
-      this.#fetches.set(slot, pull);
-      if (ranges === 0) this.#finish(now, pull, out);
-      else this.#requestMissing(now, pull, out);
+      const receivedFlags = new Uint8Array(ranges);
+      const fetch = {
+        slot,
+        epoch,
+        version,
+        bytes,
+        receivedFlags,
+        missingCount: ranges,
+        nextRangeIndex: 0,
+        retryAt: now,
+        timeoutCount: 0,
+        mismatchCount: 0,
+      };
+      this.#fetches.set(slot, fetch);
+      if (ranges === 0) this.#finish(now, fetch, out);
+      else this.#requestMissing(now, fetch, out);
     }
   }
 
@@ -110,8 +121,8 @@ export class Metadata {
     const isCurrent = generation.epoch === request.epoch && generation.metadataVersion === request.version;
     if (bytes === undefined || !isCurrent || request.offset >= bytes.length) return;
     const { name, epoch, version, offset } = request;
-    // A sender address can be forged, so `answerBytesMax` limits the response to a multiple of the request's length.
-    if ((requester.answerBytesMax ?? Number.POSITIVE_INFINITY) < this.#rangeBytes + rangeHeadBytes) {
+    // A sender address can be forged, so `responseBytesMax` limits the response to a multiple of the request's length.
+    if ((requester.responseBytesMax ?? Number.POSITIVE_INFINITY) < this.#rangeBytes + rangeHeadBytes) {
       counts['drop-amplifying'] += 1;
       return;
     }
@@ -128,37 +139,37 @@ export class Metadata {
   /** Handles a received range. Ranges may arrive in any order. */
   receive(now: MonotonicMs, message: MetadataMessage, out: SwimEffects): void {
     const slot = this.#parts.table.findSlot(message.name);
-    const pull = slot < 0 ? undefined : this.#fetches.get(slot);
-    if (pull?.epoch !== message.epoch || pull.version !== message.version) return;
+    const fetch = slot < 0 ? undefined : this.#fetches.get(slot);
+    if (fetch?.epoch !== message.epoch || fetch.version !== message.version) return;
     const { offset, bytes } = message;
     const index = offset / this.#rangeBytes;
-    const length = Math.min(this.#rangeBytes, pull.bytes.length - offset);
+    const length = Math.min(this.#rangeBytes, fetch.bytes.length - offset);
     // Ignore duplicates and ranges of the wrong length. For an invalid offset the flag is `undefined`, so that range is
     // ignored too.
-    if (pull.got[index] !== 0 || bytes.length !== length) return;
-    pull.bytes.set(bytes, offset);
-    pull.got[index] = 1;
-    pull.missing -= 1;
-    pull.tries = 0;
-    pull.retryAt = after(now, this.#retryMs);
-    if (pull.missing === 0) {
-      this.#finish(now, pull, out);
-      this.begin(now, out);
-    } else if (pull.next < pull.got.length) {
-      this.#requestRange(pull, pull.slot, pull.next++, out);
+    if (fetch.receivedFlags[index] !== 0 || bytes.length !== length) return;
+    fetch.bytes.set(bytes, offset);
+    fetch.receivedFlags[index] = 1;
+    fetch.missingCount -= 1;
+    fetch.timeoutCount = 0;
+    fetch.retryAt = after(now, this.#retryMs);
+    if (fetch.missingCount === 0) {
+      this.#finish(now, fetch, out);
+      this.startQueuedFetches(now, out);
+    } else if (fetch.nextRangeIndex < fetch.receivedFlags.length) {
+      this.#requestRange(fetch, fetch.slot, fetch.nextRangeIndex++, out);
     }
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
-    for (const pull of this.#fetches.values()) {
-      if (now < pull.retryAt) continue;
-      pull.tries += 1;
-      if (pull.tries > triesMax || !this.#isCurrent(pull)) {
+    for (const fetch of this.#fetches.values()) {
+      if (now < fetch.retryAt) continue;
+      fetch.timeoutCount += 1;
+      if (fetch.timeoutCount > timeoutsMax || !this.#isCurrent(fetch)) {
         // Abandon the fetch. The member's next change starts a new one.
-        this.#fetches.delete(pull.slot);
-        this.begin(now, out);
+        this.#fetches.delete(fetch.slot);
+        this.startQueuedFetches(now, out);
       } else {
-        this.#requestMissing(now, pull, out);
+        this.#requestMissing(now, fetch, out);
       }
     }
   }
@@ -173,42 +184,46 @@ export class Metadata {
     return this.#parts.options.pingTimeoutMs;
   }
 
-  #isCurrent(pull: MetadataFetch): boolean {
+  #isCurrent(fetch: MetadataFetch): boolean {
     const { table } = this.#parts;
-    if (!table.isLive(pull.slot)) return false;
-    const generation = table.generationOf(pull.slot);
-    return generation.epoch === pull.epoch && generation.metadataVersion === pull.version;
+    if (!table.isLive(fetch.slot)) return false;
+    const generation = table.generationOf(fetch.slot);
+    return generation.epoch === fetch.epoch && generation.metadataVersion === fetch.version;
   }
 
   /** Requests up to `windowRanges` missing ranges. Whenever one arrives, `receive` requests one more. */
-  #requestMissing(now: MonotonicMs, pull: MetadataFetch, out: SwimEffects): void {
+  #requestMissing(now: MonotonicMs, fetch: MetadataFetch, out: SwimEffects): void {
     const { table, random, self } = this.#parts;
-    pull.retryAt = after(now, this.#retryMs * (pull.tries + 1));
-    let sourceSlot = pull.slot;
-    if (pull.tries % 2 === 1) {
+    fetch.retryAt = after(now, this.#retryMs * (fetch.timeoutCount + 1));
+    let sourceSlot = fetch.slot;
+    if (fetch.timeoutCount % 2 === 1) {
       const isOther = (slot: number): boolean => table.isAlive(slot) && table.nameOf(slot) !== self.life.name;
       pickSlots(random, { capacity: table.capacity, count: 1 }, isOther, this.#picked);
       sourceSlot = this.#picked[0] ?? sourceSlot;
     }
     let requestsLeft = windowRanges;
-    for (let index = 0; index < pull.got.length && requestsLeft > 0; index += 1) {
-      if (pull.got[index] !== 0) continue;
-      this.#requestRange(pull, sourceSlot, index, out);
-      pull.next = Math.max(pull.next, index + 1);
+    for (let index = 0; index < fetch.receivedFlags.length && requestsLeft > 0; index += 1) {
+      if (fetch.receivedFlags[index] !== 0) continue;
+      this.#requestRange(fetch, sourceSlot, index, out);
+      fetch.nextRangeIndex = Math.max(fetch.nextRangeIndex, index + 1);
       requestsLeft -= 1;
     }
   }
 
-  #requestRange(pull: MetadataFetch, sourceSlot: number, index: number, out: SwimEffects): void {
+  #requestRange(fetch: MetadataFetch, sourceSlot: number, index: number, out: SwimEffects): void {
     const { table, counts } = this.#parts;
     counts['metadata-asked'] += 1;
-    const { epoch, version } = pull;
+    const { epoch, version } = fetch;
     const offset = index * this.#rangeBytes;
-    const request = { kind: 'metadata-wanted', name: table.nameOf(pull.slot), epoch, version, offset } as const;
+    const request = { kind: 'metadata-wanted', name: table.nameOf(fetch.slot), epoch, version, offset } as const;
     // Without encryption, the responder sends at most four times the length of the request, because a sender address
-    // can be forged. `share` pads the request to 30 % of a datagram, which is enough for a whole range. Slot -1 selects
+    // can be forged. `minLengthFraction` pads the request to 30 % of a datagram, which is enough for a whole range. Slot -1 selects
     // the wire version for unknown nodes.
-    this.#outbox.sendRequest({ address: table.generationOf(sourceSlot).address, slot: -1, share: 0.3 }, [request], out);
+    this.#outbox.sendRequest(
+      { address: table.generationOf(sourceSlot).address, slot: -1, minLengthFraction: 0.3 },
+      [request],
+      out,
+    );
   }
 
   /**
@@ -223,23 +238,23 @@ export class Metadata {
    * Verifies complete content and caches it. Content with a wrong hash is fetched again, and outdated content is
    * dropped.
    */
-  #finish(now: MonotonicMs, pull: MetadataFetch, out: SwimEffects): void {
+  #finish(now: MonotonicMs, fetch: MetadataFetch, out: SwimEffects): void {
     const { table, counts } = this.#parts;
-    if (this.#isCurrent(pull) && hashBytes(pull.bytes) !== table.generationOf(pull.slot).metadataHash) {
+    if (this.#isCurrent(fetch) && hashBytes(fetch.bytes) !== table.generationOf(fetch.slot).metadataHash) {
       counts['metadata-broken'] += 1;
-      pull.broken += 1;
-      if (pull.broken < mismatchesMax && pull.got.length > 0) {
-        pull.got.fill(0);
-        pull.missing = pull.got.length;
-        this.#requestMissing(now, pull, out);
+      fetch.mismatchCount += 1;
+      if (fetch.mismatchCount < mismatchesMax && fetch.receivedFlags.length > 0) {
+        fetch.receivedFlags.fill(0);
+        fetch.missingCount = fetch.receivedFlags.length;
+        this.#requestMissing(now, fetch, out);
         return;
       }
-    } else if (this.#isCurrent(pull)) {
+    } else if (this.#isCurrent(fetch)) {
       counts['metadata-pulled'] += 1;
-      this.#cache.set(pull.slot, { epoch: pull.epoch, version: pull.version, bytes: pull.bytes });
-      this.#memberStates.emit('updated', pull.slot, out);
+      this.#cache.set(fetch.slot, { epoch: fetch.epoch, version: fetch.version, bytes: fetch.bytes });
+      this.#memberStates.emit('updated', fetch.slot, out);
     }
-    this.#fetches.delete(pull.slot);
+    this.#fetches.delete(fetch.slot);
   }
 }
 
@@ -247,7 +262,7 @@ export class Metadata {
 const fetchesMax = 8;
 /** Maximum number of outstanding range requests of one fetch. */
 const windowRanges = 8;
-const triesMax = 6;
+const timeoutsMax = 6;
 /** Bytes that the datagram and part headers add to a range, including names. */
 const rangeHeadBytes = 172;
 /** After this many hash mismatches, the fetch is abandoned until the member changes its metadata. */

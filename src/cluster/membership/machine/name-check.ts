@@ -28,10 +28,10 @@ export class NameCheck {
   #pingAt: MonotonicMs;
   #endAt: MonotonicMs;
 
-  constructor(parts: SwimParts, outbox: Outbox, start: { readonly now: MonotonicMs; drawSeq(): number }) {
+  constructor(parts: SwimParts, outbox: Outbox, start: { readonly now: MonotonicMs; nextSeq(): number }) {
     this.#parts = parts;
     this.#outbox = outbox;
-    this.#drawSeq = () => start.drawSeq();
+    this.#drawSeq = () => start.nextSeq();
     this.#pingAt = start.now;
     this.#endAt = start.now;
   }

@@ -51,7 +51,7 @@ export class Outbox {
     for (const message of messages) this.#writer.add(message);
     if (slot >= 0) {
       this.#addAccusation(slot);
-      const { table, datagramSeal, isAt } = this.#parts;
+      const { table, datagramSeal, isSameAddress: isAt } = this.#parts;
       // Without encryption, anyone can send a request in a member's name from another address. The response must not
       // carry the queued gossip there.
       const isSafe = datagramSeal !== undefined || isAt(table.generationOf(slot).address, address);
@@ -79,7 +79,7 @@ export class Outbox {
    * may be down), the member is only pinged, since any response ends such a suspicion. No gossip is added: each update
    * is transmitted only a few times, and one transmission would be wasted on a member that is probably unreachable.
    */
-  sendNotice(slot: number, out: SwimEffects): void {
+  notifySuspect(slot: number, out: SwimEffects): void {
     const { table, suspicions } = this.#parts;
     const { name, epoch, address } = table.generationOf(slot);
     this.#begin(slot);
@@ -112,8 +112,8 @@ export class Outbox {
     this.#begin(to.slot);
     for (const message of messages) this.#writer.add(message);
     const { datagramSeal, options } = this.#parts;
-    const needsPadding = datagramSeal === undefined && to.share > 0;
-    if (needsPadding) this.#pad(Math.floor(options.datagramMaxBytes * to.share) - this.#writer.length);
+    const needsPadding = datagramSeal === undefined && to.minLengthFraction > 0;
+    if (needsPadding) this.#pad(Math.floor(options.datagramMaxBytes * to.minLengthFraction) - this.#writer.length);
     this.#send(to.address, out);
   }
 
@@ -130,7 +130,7 @@ export class Outbox {
    * Sends messages in as many datagrams as needed, up to `packetsMax`. Returns the numbers of messages and datagrams
    * sent.
    */
-  stream(
+  sendInBatches(
     to: { readonly address: string; readonly slot: number; readonly packetsMax: number },
     messages: Iterable<SwimMessage>,
     out: SwimEffects,
@@ -153,9 +153,9 @@ export class Outbox {
   }
 
   /** Sends the range of wire versions that this node reads to a node that used an unsupported one. */
-  versionNotice(address: string, out: SwimEffects): void {
+  sendVersionNotice(address: string, out: SwimEffects): void {
     const { wireMin, wireMax } = this.#parts.self.life;
-    this.#encryptAndSend(address, this.#writer.versionNotice(wireMin, wireMax), out);
+    this.#encryptAndSend(address, this.#writer.buildVersionNotice(wireMin, wireMax), out);
   }
 
   /** Sets the wire version for unknown nodes, after one of them has used it or named it in a version notice. */
@@ -173,7 +173,7 @@ export class Outbox {
   }
 
   #addQueuedGossip(): void {
-    const { gossip, spreads, table } = this.#parts;
+    const { updateQueue: gossip, broadcastQueue: spreads, table } = this.#parts;
     // Membership updates come first. Application messages get the space that is left.
     gossip.pack(this.#writer, table.liveCount);
     spreads.pack(this.#writer, table.liveCount);
@@ -221,5 +221,5 @@ export interface RequestTarget {
   readonly address: string;
   readonly slot: number;
   /** Without encryption, the request is padded to this fraction of a full datagram. 0 means no padding. */
-  readonly share: number;
+  readonly minLengthFraction: number;
 }

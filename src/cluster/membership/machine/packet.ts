@@ -76,7 +76,7 @@ export class PacketWriter {
   }
 
   /** Builds the response to a datagram with an unsupported version. */
-  versionNotice(wireMin: number, wireMax: number): Uint8Array {
+  buildVersionNotice(wireMin: number, wireMax: number): Uint8Array {
     this.#writer.reset();
     this.#writer.u8(0);
     this.#writer.u32(this.#labelHash);

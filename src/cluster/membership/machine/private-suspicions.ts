@@ -37,7 +37,7 @@ export class PrivateSuspicions {
     const incarnation = table.incarnationOf(slot);
     const suspicion = suspicions.start(now, { slot, incarnation }, { members: table.liveCount });
     suspicion.isPrivate = true;
-    suspicion.own = true;
+    suspicion.hasOwnProbeFailed = true;
     // Record this node as the first accuser. `false`: it saw no refused connection.
     suspicions.confirm(suspicion, self.life.name, false);
     table.setStatus(slot, 'suspect', incarnation, now);

@@ -16,7 +16,7 @@ export interface ProberDeps {
   readonly outbox: Outbox;
   readonly now: MonotonicMs;
   /** Returns a sequence number for a ping, which its response echoes. */
-  drawSeq(): number;
+  nextSeq(): number;
 }
 
 /** The probe in progress. */
@@ -34,7 +34,7 @@ interface Probe {
   readonly timeoutMs: number;
   phase: 'direct' | 'indirect' | 'answered';
   /** Number of relays that were asked to ping the target. Each should send a nack if it gets no ack. */
-  nacksDue: number;
+  expectedNacks: number;
   nacks: number;
 }
 
@@ -74,16 +74,16 @@ export class Prober {
   #probe: Probe | undefined;
   #nextProbeAt: MonotonicMs;
 
-  constructor({ parts, memberStates, privateSuspicions, outbox, ...start }: ProberDeps) {
+  constructor({ parts, memberStates, privateSuspicions, outbox, ...deps }: ProberDeps) {
     this.#parts = parts;
     this.#memberStates = memberStates;
     this.#privateSuspicions = privateSuspicions;
     this.#outbox = outbox;
     this.#ring = new Ring(parts.table);
     this.#order = new ProbeOrder(parts.random.fork('probe-order'));
-    this.#drawSeq = () => start.drawSeq();
+    this.#drawSeq = () => deps.nextSeq();
     // Nodes that start together must not probe at the same moment.
-    this.#nextProbeAt = after(start.now, parts.random.below(Math.ceil(parts.options.probePeriodMs)));
+    this.#nextProbeAt = after(deps.now, parts.random.below(Math.ceil(parts.options.probePeriodMs)));
   }
 
   /** When `tick` has work to do. */
@@ -108,7 +108,7 @@ export class Prober {
   }
 
   /** Handles an ack. Returns true if it belongs to the current probe. */
-  acked(now: MonotonicMs, seq: number): boolean {
+  onAck(now: MonotonicMs, seq: number): boolean {
     const probe = this.#probe;
     if (probe?.seq !== seq) return false;
     if (probe.phase === 'answered') return true;
@@ -140,12 +140,12 @@ export class Prober {
   }
 
   /** Handles a nack: the relay got no response from the member, but this node's path to the relay works. */
-  nacked(seq: number): void {
+  onNack(seq: number): void {
     if (this.#probe?.seq === seq) this.#probe.nacks += 1;
   }
 
   /** Handles the response that another node has the pinged address. Returns true if it belongs to the current probe. */
-  gone(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
+  onAddressTaken(now: MonotonicMs, seq: number, out: SwimEffects): boolean {
     const probe = this.#probe;
     if (probe?.seq !== seq) return false;
     if (probe.phase === 'answered') return true;
@@ -163,7 +163,7 @@ export class Prober {
   }
 
   /** Extends all deadlines by the length of an event loop stall, during which nothing could be received. */
-  slip(byMs: number): void {
+  postponeDeadlines(byMs: number): void {
     const probe = this.#probe;
     this.#nextProbeAt = after(this.#nextProbeAt, byMs);
     if (probe === undefined) return;
@@ -196,7 +196,7 @@ export class Prober {
       deadlineAt: this.#nextProbeAt,
       timeoutMs,
       phase: 'direct',
-      nacksDue: 0,
+      expectedNacks: 0,
       nacks: 0,
     };
     counts['probe-started'] += 1;
@@ -233,7 +233,7 @@ export class Prober {
     const nackMs = Math.floor(Math.min(probe.timeoutMs, remainingMs) * options.nackShare);
     const pingRequest: PingRequestMessage = { kind: 'ask', seq: probe.seq, name, epoch, address, nackMs };
     for (const relay of this.#relaySlots) this.#outbox.toMember(relay, [pingRequest], out);
-    probe.nacksDue = this.#relaySlots.length;
+    probe.expectedNacks = this.#relaySlots.length;
     // A ping over TCP gets through where only UDP is blocked.
     if (!options.streamPing) return;
     const ping: PingMessage = { kind: 'ping', seq: probe.seq, name, epoch };
@@ -245,12 +245,12 @@ export class Prober {
     this.#probe = undefined;
     contactCheck.probeUnanswered(probe.startedAt);
     counts['probe-failed'] += 1;
-    const missed = Math.max(0, probe.nacksDue - probe.nacks);
+    const missed = Math.max(0, probe.expectedNacks - probe.nacks);
     counts['nack-missed'] += missed;
     // The health score rises for a failed probe, and again if nacks are missing. A relay's nack shows that this node's
     // network works and that the target is the problem. So with the option `healthTrustsNacks`, a failed probe that
     // used relays raises the score only if a nack is missing.
-    if (!options.healthTrustsNacks || probe.nacksDue === 0) health.change(1);
+    if (!options.healthTrustsNacks || probe.expectedNacks === 0) health.change(1);
     if (missed > 0) health.change(1);
     const isSameGeneration =
       table.findStatus(probe.slot) !== undefined && table.generationOf(probe.slot).epoch === probe.epoch;
@@ -258,7 +258,7 @@ export class Prober {
     this.#parts.peerLags.silentFrom(probe.slot, probe.startedAt);
     // Check whether this node may itself be cut off. The relays were contacted at `timeoutAt`, so at least their nacks
     // should have arrived since then. Without relays, the whole duration of the probe is checked.
-    if (this.#privateSuspicions.isLocalFailure(probe.nacksDue > 0 ? probe.timeoutAt : probe.startedAt)) {
+    if (this.#privateSuspicions.isLocalFailure(probe.expectedNacks > 0 ? probe.timeoutAt : probe.startedAt)) {
       this.#privateSuspicions.suspect(now, probe.slot, out);
     } else {
       this.#memberStates.accuse(now, probe.slot, false, out);

@@ -92,7 +92,7 @@ export class Receiver {
       counts[`drop-${openResult}`] += 1;
       reportForeignNode(from, openResult, bytes, out);
       // The notice must be shorter than the datagram that causes it, to prevent amplification.
-      if (openResult === 'version' && bytes.length > noticeBytes) outbox.versionNotice(from, out);
+      if (openResult === 'version' && bytes.length > noticeBytes) outbox.sendVersionNotice(from, out);
       return;
     }
     const head = this.#reader.head;
@@ -100,7 +100,7 @@ export class Receiver {
     this.#recordContact(now, out);
     // An unknown sender can certainly read the version that it uses itself.
     if (findSender(table, head) < 0) outbox.setUnknownPeerVersion(head.version);
-    this.#dispatchMessages(now, { address: from, head, answerBytesMax: responseBytesMax }, out);
+    this.#dispatchMessages(now, { address: from, head, responseBytesMax: responseBytesMax }, out);
   }
 
   #dispatchMessages(now: MonotonicMs, origin: Omit<Sender, 'slot'>, out: SwimEffects): void {
@@ -161,7 +161,7 @@ export class Receiver {
       case 'ask':
         return relay.onPingRequest(now, sender, message, out);
       case 'nack':
-        return prober.nacked(message.seq);
+        return prober.onNack(message.seq);
       case 'alive':
       case 'record':
         return memberStates.applyRecord(now, message, out);
@@ -220,8 +220,8 @@ export class Receiver {
 
   #onGone(now: MonotonicMs, seq: number, out: SwimEffects): void {
     const { joiner, relay, prober, restartCheck } = this.#deps;
-    if (!joiner.onAddressTaken(now, seq, out) && !relay.gone(seq) && !restartCheck.gone(seq)) {
-      prober.gone(now, seq, out);
+    if (!joiner.onAddressTaken(now, seq, out) && !relay.onAddressTaken(seq) && !restartCheck.onAddressTaken(seq)) {
+      prober.onAddressTaken(now, seq, out);
     }
   }
 
@@ -229,9 +229,9 @@ export class Receiver {
     const { joiner, relay, prober, antiEntropy, digests, restartCheck, memberStates } = this.#deps;
     if (joiner.onAck(now, ack.seq, out) || !joiner.isRunning) return;
     // If the ping was sent to verify that a member has restarted, the result describes its new generation.
-    const confirmed = restartCheck.acked(ack.seq, sender.head);
+    const confirmed = restartCheck.onAck(ack.seq, sender.head);
     if (confirmed !== undefined) memberStates.applyRecord(now, confirmed, out);
-    if (!relay.acked(ack.seq, out)) prober.acked(now, ack.seq);
+    if (!relay.onAck(ack.seq, out)) prober.onAck(now, ack.seq);
     if (sender.slot < 0) return;
     this.#deps.parts.peerLags.recordLag(sender.slot, ack.lagMs);
     antiEntropy.compare(now, sender, ack, out);

@@ -6,15 +6,15 @@ import type { SwimParts } from './swim-parts.js';
 
 /** A ping that this node sent on behalf of another node. */
 interface RelayedPing {
-  readonly asker: string;
+  readonly requesterAddress: string;
   /** The requester's index in the member table. */
-  readonly askerSlot: number;
+  readonly requesterSlot: number;
   /** Sequence number of the ping-req, which the forwarded ack or the nack must echo. */
-  readonly askerSeq: number;
+  readonly requesterSeq: number;
   nackAt: MonotonicMs;
   /** When this ping is forgotten. Until then, a late ack is still forwarded. */
   endAt: MonotonicMs;
-  nacked: boolean;
+  isNackSent: boolean;
 }
 
 /**
@@ -39,7 +39,9 @@ export class Relay {
   /** When `tick` has work to do. */
   get nextAt(): number {
     let next = Number.POSITIVE_INFINITY;
-    for (const relayed of this.#pings.values()) next = Math.min(next, relayed.nacked ? relayed.endAt : relayed.nackAt);
+    for (const relayed of this.#pings.values()) {
+      next = Math.min(next, relayed.isNackSent ? relayed.endAt : relayed.nackAt);
+    }
     return next;
   }
 
@@ -65,12 +67,12 @@ export class Relay {
     const seq = this.#drawSeq();
     const nackMs = Math.min(request.nackMs, nackMsMax);
     this.#pings.set(seq, {
-      asker: requester.address,
-      askerSlot: requester.slot,
-      askerSeq: request.seq,
+      requesterAddress: requester.address,
+      requesterSlot: requester.slot,
+      requesterSeq: request.seq,
       nackAt: after(now, nackMs),
       endAt: after(now, nackMs * 3),
-      nacked: false,
+      isNackSent: false,
     });
     const slotOfName = table.findSlot(request.name);
     // -1 unless the table has the requested run (epoch) of the target.
@@ -83,14 +85,14 @@ export class Relay {
   }
 
   /** Forwards an ack to the requester. Returns true if it belongs to a relayed ping. */
-  acked(seq: number, out: SwimEffects): boolean {
+  onAck(seq: number, out: SwimEffects): boolean {
     const relayed = this.#pings.get(seq);
     if (relayed === undefined) return false;
     this.#pings.delete(seq);
     const { table } = this.#parts;
     const { count, hash } = { count: table.liveCount, hash: table.hash };
-    const ack = { kind: 'ack', seq: relayed.askerSeq, count, hash, lagMs: 0, tables: [] } as const;
-    this.#outbox.toAddress(relayed.asker, this.#slotOf(relayed), [ack], out);
+    const ack = { kind: 'ack', seq: relayed.requesterSeq, count, hash, lagMs: 0, tables: [] } as const;
+    this.#outbox.toAddress(relayed.requesterAddress, this.#slotOf(relayed), [ack], out);
     return true;
   }
 
@@ -98,22 +100,27 @@ export class Relay {
    * Handles the response that another node has the pinged address. The requester gets no response and relies on its
    * other probes.
    */
-  gone(seq: number): boolean {
+  onAddressTaken(seq: number): boolean {
     return this.#pings.delete(seq);
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
     for (const [seq, relayed] of this.#pings) {
-      if (!relayed.nacked && now >= relayed.nackAt) {
-        relayed.nacked = true;
-        this.#outbox.toAddress(relayed.asker, this.#slotOf(relayed), [{ kind: 'nack', seq: relayed.askerSeq }], out);
+      if (!relayed.isNackSent && now >= relayed.nackAt) {
+        relayed.isNackSent = true;
+        this.#outbox.toAddress(
+          relayed.requesterAddress,
+          this.#slotOf(relayed),
+          [{ kind: 'nack', seq: relayed.requesterSeq }],
+          out,
+        );
       }
       if (now >= relayed.endAt) this.#pings.delete(seq);
     }
   }
 
   /** Postpones all deadlines by the length of a stall of the event loop. */
-  slip(byMs: number): void {
+  postponeDeadlines(byMs: number): void {
     for (const relayed of this.#pings.values()) {
       relayed.nackAt = after(relayed.nackAt, byMs);
       relayed.endAt = after(relayed.endAt, byMs);
@@ -122,7 +129,7 @@ export class Relay {
 
   /** The requester's slot, or -1 if it has been removed from the table meanwhile. */
   #slotOf(relayed: RelayedPing): number {
-    return this.#parts.table.findStatus(relayed.askerSlot) === undefined ? -1 : relayed.askerSlot;
+    return this.#parts.table.findStatus(relayed.requesterSlot) === undefined ? -1 : relayed.requesterSlot;
   }
 }
 

@@ -7,7 +7,7 @@ import type { SwimParts } from './swim-parts.js';
 
 interface PendingCheck {
   /** The report to verify, with the name, epoch and address of the new generation. */
-  readonly record: RecordMessage;
+  readonly report: RecordMessage;
   readonly endAt: MonotonicMs;
   /** When the ping is repeated. Infinity once it has been repeated. */
   repeatAt: number;
@@ -50,13 +50,13 @@ export class RestartCheck {
    * false if the report may be applied now. Otherwise starts a check, unless one is running or there are too many, and
    * returns true.
    */
-  isUnconfirmed(now: MonotonicMs, slot: number, record: RecordMessage, out: SwimEffects): boolean {
+  isUnconfirmed(now: MonotonicMs, slot: number, report: RecordMessage, out: SwimEffects): boolean {
     const { table, counts, options } = this.#parts;
-    const { name, epoch } = record.life;
+    const { name, epoch } = report.life;
     const needsCheck = options.proveClaims && table.isLive(slot);
-    if (record === this.#confirmed || !needsCheck) return false;
+    if (report === this.#confirmed || !needsCheck) return false;
     for (const check of this.#pendingChecks.values()) {
-      if (check.record.life.name === name && check.record.life.epoch === epoch) return true;
+      if (check.report.life.name === name && check.report.life.epoch === epoch) return true;
     }
     if (this.#pendingChecks.size >= checksMax) {
       counts['drop-claim-full'] += 1;
@@ -64,8 +64,8 @@ export class RestartCheck {
     }
     const seq = this.#drawSeq();
     const endAt = after(now, options.nameCheckMs);
-    this.#pendingChecks.set(seq, { record, endAt, repeatAt: after(now, options.nameCheckMs / 2) });
-    this.#ping(seq, record, out);
+    this.#pendingChecks.set(seq, { report, endAt, repeatAt: after(now, options.nameCheckMs / 2) });
+    this.#ping(seq, report, out);
     return true;
   }
 
@@ -73,10 +73,10 @@ export class RestartCheck {
    * Handles an ack. Returns the report that it confirms, if any. The caller must pass it to `MemberStates.applyRecord`
    * immediately, because only the last confirmed report is remembered.
    */
-  acked(seq: number, { name, epoch }: PacketHead): RecordMessage | undefined {
-    const generation = this.#pendingChecks.get(seq)?.record.life;
+  onAck(seq: number, { name, epoch }: PacketHead): RecordMessage | undefined {
+    const generation = this.#pendingChecks.get(seq)?.report.life;
     if (generation === undefined || generation.name !== name || generation.epoch !== epoch) return undefined;
-    this.#confirmed = this.#pendingChecks.get(seq)?.record;
+    this.#confirmed = this.#pendingChecks.get(seq)?.report;
     this.#pendingChecks.delete(seq);
     return this.#confirmed;
   }
@@ -84,7 +84,7 @@ export class RestartCheck {
   /**
    * Handles the response that another node has the pinged address. Returns true if it belongs to one of these checks.
    */
-  gone(seq: number): boolean {
+  onAddressTaken(seq: number): boolean {
     return this.#drop(seq);
   }
 
@@ -93,7 +93,7 @@ export class RestartCheck {
       if (now >= check.endAt) this.#drop(seq);
       else if (now >= check.repeatAt) {
         check.repeatAt = Number.POSITIVE_INFINITY;
-        this.#ping(seq, check.record, out);
+        this.#ping(seq, check.report, out);
       }
     }
   }

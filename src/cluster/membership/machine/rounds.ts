@@ -19,7 +19,7 @@ export class GossipRounds {
 
   /** When the next round is due, or Infinity if nothing is queued. `isHurried` treats all updates as fresh. */
   nextAt(isHurried: boolean): number {
-    const { gossip, spreads } = this.#parts;
+    const { updateQueue: gossip, broadcastQueue: spreads } = this.#parts;
     if (gossip.size + spreads.size === 0) return Number.POSITIVE_INFINITY;
     return isHurried || gossip.hasFresh || spreads.hasFresh ? this.#freshUpdatesDueAt : this.#olderUpdatesDueAt;
   }

@@ -27,7 +27,7 @@ export class Spread {
    * Keyed by the origin's name and epoch. The epoch identifies one run of a node, so a restarted node numbers its
    * messages anew.
    */
-  readonly #origins = new Map<string, { readonly window: ReplayWindow; heardAt: MonotonicMs }>();
+  readonly #origins = new Map<string, { readonly window: ReplayWindow; lastSeenAt: MonotonicMs }>();
   /** Number of the last message that this node originated. */
   #lastMessageNumber = 0;
   /** Last key used in the dissemination queue. Each message gets its own, so that none replaces another. */
@@ -42,7 +42,7 @@ export class Spread {
   /** Queues a message for all members. Throws `too-large`, or `overloaded` if the queue is full. */
   spread(topic: string, bytes: Uint8Array): void {
     checkSize(topic, bytes);
-    const { spreads, self } = this.#parts;
+    const { broadcastQueue: spreads, self } = this.#parts;
     if (spreads.size >= spreadsMax) throw new ClusterError('overloaded', `${spreads.size} messages wait to be spread`);
     const { name, epoch } = self.life;
     this.#lastMessageNumber += 1;
@@ -65,7 +65,7 @@ export class Spread {
 
   /** Delivers a `spread` message and queues it for forwarding, unless it is a duplicate. */
   receive(now: MonotonicMs, message: SpreadMessage): void {
-    const { counts, self, spreads } = this.#parts;
+    const { counts, self, broadcastQueue: spreads } = this.#parts;
     const { name, epoch, number, topic, bytes } = message;
     if (name === self.life.name) return;
     const origin = this.#findOrAddOrigin(now, `${name} ${epoch}`);
@@ -74,7 +74,7 @@ export class Spread {
       return;
     }
     if (!origin.window.isFresh(number)) return;
-    origin.heardAt = now;
+    origin.lastSeenAt = now;
     origin.window.accept(number);
     // Forwarding has a higher queue limit than sending, so that this node's own messages cannot fill the queue.
     if (spreads.size < spreadsMax * 4) this.#enqueue(message);
@@ -97,18 +97,23 @@ export class Spread {
 
   #enqueue(message: SpreadMessage): void {
     this.#lastQueueKey += 1;
-    this.#parts.spreads.add(this.#lastQueueKey, partToBytes(message));
+    this.#parts.broadcastQueue.add(this.#lastQueueKey, partToBytes(message));
   }
 
   /** Returns `undefined` if the origin is new and the table has no room for it. */
-  #findOrAddOrigin(now: MonotonicMs, key: string): { readonly window: ReplayWindow; heardAt: MonotonicMs } | undefined {
+  #findOrAddOrigin(
+    now: MonotonicMs,
+    key: string,
+  ): { readonly window: ReplayWindow; lastSeenAt: MonotonicMs } | undefined {
     const existing = this.#origins.get(key);
     if (existing !== undefined) return existing;
     if (this.#origins.size >= originsMax) {
-      for (const [other, { heardAt }] of this.#origins) if (now - heardAt > originIdleMs) this.#origins.delete(other);
+      for (const [other, { lastSeenAt: heardAt }] of this.#origins) {
+        if (now - heardAt > originIdleMs) this.#origins.delete(other);
+      }
       if (this.#origins.size >= originsMax) return undefined;
     }
-    const origin = { window: new ReplayWindow(), heardAt: now };
+    const origin = { window: new ReplayWindow(), lastSeenAt: now };
     this.#origins.set(key, origin);
     return origin;
   }

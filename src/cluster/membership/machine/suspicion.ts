@@ -49,17 +49,17 @@ export interface Suspicion {
   /** Names of the accusers, including the first. At most one more than the required confirmations. */
   readonly accusers: string[];
   /** Names of the members that saw the suspect's machine refuse a connection, at most two. */
-  readonly refusers: string[];
-  /** Number of `refusers` that shortens the timeout to `suspicionRefusedMs`: two, or one in a cluster of two. */
-  readonly refusersNeeded: number;
+  readonly refusalWitnesses: string[];
+  /** Number of `refusalWitnesses` that shortens the timeout to `suspicionRefusedMs`: two, or one in a cluster of two. */
+  readonly refusalWitnessesNeeded: number;
   /** Name of a member that has already declared the suspect failed. */
-  remover: string | undefined;
+  declaredFailedBy: string | undefined;
   /** True if this node's own probe of the suspect has failed. False if only other members accuse it. */
-  own: boolean;
+  hasOwnProbeFailed: boolean;
   /** True if the suspicion has not been gossiped, because this node was receiving nothing and may itself be cut off. */
   isPrivate: boolean;
   /** Limit for all extensions together, so that a node that never receives anything still reaches a verdict. */
-  extendableMs: number;
+  extensionMaxMs: number;
   /** Sum of the extensions for periods in which this node received nothing. */
   extendedMs: number;
   /** Length of the latest extension. */
@@ -68,17 +68,17 @@ export interface Suspicion {
 
 /**
  * The open suspicions of this node, at most one per member, and their deadlines. This class only keeps time:
- * `MemberStates` opens and closes suspicions, and removes a member when `takeDue` returns its suspicion.
+ * `MemberStates` opens and closes suspicions, and removes a member when `listExpired` returns its suspicion.
  *
  * A deadline moves earlier when further members confirm the suspicion, when connections to the suspect are refused, or
  * when another node has declared it failed. It moves later only for time in which this node could not have received a
  * refutation: a stall of its event loop, or a period without any datagram. Extensions for such silence are limited by
- * `extendableMs`.
+ * `extensionMaxMs`.
  */
 export class Suspicions {
   readonly #options: SwimOptions;
   readonly #suspicionsBySlot = new Map<number, Suspicion>();
-  /** Lower bound of the earliest deadline. Exact after `takeDue`. */
+  /** Lower bound of the earliest deadline. Exact after `listExpired`. */
   #nextAt = Number.POSITIVE_INFINITY;
 
   constructor(options: SwimOptions) {
@@ -89,7 +89,7 @@ export class Suspicions {
     return this.#suspicionsBySlot.size;
   }
 
-  /** When `takeDue` should be called next. Infinity if there are no suspicions. */
+  /** When `listExpired` should be called next. Infinity if there are no suspicions. */
   get nextAt(): number {
     return this.#suspicionsBySlot.size === 0 ? Number.POSITIVE_INFINITY : this.#nextAt;
   }
@@ -99,29 +99,29 @@ export class Suspicions {
   }
 
   /**
-   * Starts a suspicion. `isPatient` is set for a member that was recently declared failed by mistake, and so gets more
+   * Starts a suspicion. `wasWronglyRemoved` is set for a member that was recently declared failed by mistake, and so gets more
    * time: its minimum timeout is raised to the maximum, but not above the option `patientMaxMs`.
    */
   start(
     now: MonotonicMs,
     subject: { readonly slot: number; readonly incarnation: number },
-    context: { readonly members: number; readonly isPatient?: boolean },
+    context: { readonly members: number; readonly wasWronglyRemoved?: boolean },
   ): Suspicion {
     const defaultTimes = suspicionTimes(this.#options, context.members);
     const patientMs = Math.max(defaultTimes.minMs, Math.min(defaultTimes.maxMs, this.#options.patientMaxMs));
-    const times = context.isPatient === true ? { ...defaultTimes, minMs: patientMs } : defaultTimes;
+    const times = context.wasWronglyRemoved === true ? { ...defaultTimes, minMs: patientMs } : defaultTimes;
     const dueAt = after(now, suspicionMs(times, 0));
     const { slot, incarnation } = subject;
     const timing = {
       times,
       startedAt: now,
       dueAt,
-      extendableMs: defaultTimes.minMs * extensionMax,
-      refusersNeeded: context.members === 2 ? 1 : 2,
+      extensionMaxMs: defaultTimes.minMs * extensionFactorMax,
+      refusalWitnessesNeeded: context.members === 2 ? 1 : 2,
       extendedMs: 0,
       lastExtendedMs: 0,
     };
-    const evidence = { accusers: [], refusers: [], remover: undefined, own: false };
+    const evidence = { accusers: [], refusalWitnesses: [], declaredFailedBy: undefined, hasOwnProbeFailed: false };
     const suspicion = { slot, incarnation, ...timing, ...evidence, isPrivate: false };
     this.#suspicionsBySlot.set(slot, suspicion);
     this.#nextAt = Math.min(this.#nextAt, dueAt);
@@ -133,7 +133,7 @@ export class Suspicions {
    * changed the suspicion: the accuser is new and more were needed.
    */
   confirm(suspicion: Suspicion, accuser: string, refused: boolean): boolean {
-    const { accusers, refusers, times } = suspicion;
+    const { accusers, refusalWitnesses: refusers, times } = suspicion;
     const isNewRefusal = refused && refusers.length < 2 && !refusers.includes(accuser);
     if (isNewRefusal) refusers.push(accuser);
     const isNewAccuser = accusers.length <= times.confirmations && !accusers.includes(accuser);
@@ -151,7 +151,7 @@ export class Suspicions {
    * queue. Without this rule, this node would then wait for the full timeout.
    */
   countVerdictAsRefusal(suspicion: Suspicion, ownName: string): void {
-    const { remover, refusers } = suspicion;
+    const { declaredFailedBy: remover, refusalWitnesses: refusers } = suspicion;
     if (remover !== undefined && refusers.includes(ownName)) this.confirm(suspicion, remover, true);
   }
 
@@ -175,7 +175,7 @@ export class Suspicions {
   }
 
   /** Returns the expired suspicions. They stay open, and the caller must pass each to `close` or `delay`. */
-  takeDue(now: MonotonicMs): readonly Suspicion[] {
+  listExpired(now: MonotonicMs): readonly Suspicion[] {
     if (now < this.nextAt) return noSuspicions;
     const due: Suspicion[] = [];
     this.#nextAt = Number.POSITIVE_INFINITY;
@@ -194,7 +194,7 @@ export class Suspicions {
   /** Extends all suspicions by a period in which this node received nothing, within the limit of each. */
   extendBySilence(now: MonotonicMs, silentMs: number): void {
     for (const suspicion of this.#suspicionsBySlot.values()) {
-      const leftMs = suspicion.extendableMs - suspicion.extendedMs;
+      const leftMs = suspicion.extensionMaxMs - suspicion.extendedMs;
       const byMs = Math.max(0, Math.min(silentMs, now - suspicion.startedAt, leftMs));
       suspicion.extendedMs += byMs;
       suspicion.lastExtendedMs = byMs;
@@ -205,12 +205,12 @@ export class Suspicions {
 
   /**
    * Postpones all deadlines by `byMs`, the length of a stall of this node's event loop. No datagram is received during
-   * a stall, so `extendBySilence` may already have added the same period. The caller then sets `isExtended`, and the
+   * a stall, so `extendBySilence` may already have added the same period. The caller then sets `wasExtendedForSilence`, and the
    * latest extension is subtracted, so that the period is not counted twice.
    */
-  slip(byMs: number, isExtended = false): void {
+  postponeDeadlines(byMs: number, wasExtendedForSilence = false): void {
     for (const suspicion of this.#suspicionsBySlot.values()) {
-      postpone(suspicion, Math.max(0, byMs - (isExtended ? suspicion.lastExtendedMs : 0)));
+      postpone(suspicion, Math.max(0, byMs - (wasExtendedForSilence ? suspicion.lastExtendedMs : 0)));
     }
     this.#nextAt = this.#earliestDueAt();
   }
@@ -219,7 +219,7 @@ export class Suspicions {
   #recompute(suspicion: Suspicion): void {
     const { times, accusers } = suspicion;
     let lengthMs = suspicionMs(times, Math.min(times.confirmations, Math.max(0, accusers.length - 1)));
-    if (suspicion.refusers.length >= suspicion.refusersNeeded) {
+    if (suspicion.refusalWitnesses.length >= suspicion.refusalWitnessesNeeded) {
       lengthMs = Math.min(lengthMs, this.#options.suspicionRefusedMs);
     }
     const dueAt = after(suspicion.startedAt, lengthMs);
@@ -248,4 +248,4 @@ const noSuspicions: readonly Suspicion[] = [];
  * Limit for the extensions of a suspicion, as a multiple of its minimum timeout. That gives 34 s with the defaults, a
  * little more than the longest time for which nodes are blocked in the experiments of the Lifeguard paper.
  */
-const extensionMax = 8;
+const extensionFactorMax = 8;

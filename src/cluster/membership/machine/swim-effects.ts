@@ -29,7 +29,7 @@ export interface SwimEffects {
   /** A member joined, changed or was removed. Each event comes once and in order. */
   changed(event: MemberEvent): void;
   /** The phase changed. */
-  phased(phase: SwimPhase, error: SwimError | undefined): void;
+  phaseChanged(phase: SwimPhase, error: SwimError | undefined): void;
   /** A datagram of another scalebus node was refused. `from` is the address that it came from. */
   refused(from: string, reason: ForeignReason): void;
 }

@@ -42,16 +42,16 @@ export interface SwimSetup {
    * Members known from the start, for simulations of a cluster that has already formed. The table must use `catalogue`,
    * and include this node as `identity` describes it.
    */
-  readonly known?: MemberTable;
+  readonly initialMembers?: MemberTable;
   /** Encrypts and decrypts datagrams. If undefined, they are sent unencrypted. */
   readonly datagramSeal?: DatagramSeal;
   /**
    * Returns true if the host name in `address` resolves to the IP address of `origin`. If undefined, addresses are
    * compared as strings.
    */
-  readonly leadsTo?: ((address: string, origin: string) => boolean) | undefined;
+  readonly resolvesTo?: ((address: string, origin: string) => boolean) | undefined;
   /** Receives application messages. MUST NOT call the state machine. If undefined, messages are only forwarded. */
-  readonly heard?: (message: GossipMessage) => void;
+  readonly onMessage?: (message: GossipMessage) => void;
 }
 
 /** The components of one state machine for SWIM, the gossip protocol of membership. `SwimMachine` calls them. */
@@ -79,15 +79,15 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
   const parts = buildParts(now, setup);
   let seq = setup.random.below(0x1000_0000);
   // All components draw the sequence numbers of their pings from one counter, so an ack matches only one ping.
-  const start = { now, drawSeq: () => (seq += 1) };
+  const pingDeps = { now, nextSeq: () => (seq += 1) };
   const outbox = new Outbox(parts);
   const reconnect = new Reconnect(parts, now);
   // `MemberStates` needs the joiner and the metadata, which need `MemberStates` in their constructors. So its callbacks
   // reach them through this object, which is filled in below.
   const lateBound: { joiner?: Joiner; metadata?: Metadata } = {};
-  const restartCheck = new RestartCheck(parts, outbox, start.drawSeq);
+  const restartCheck = new RestartCheck(parts, outbox, pingDeps.nextSeq);
   // A slot is a member's index in the member table, and a generation is one run of a member.
-  const owner: MemberStatesOwner = {
+  const memberCallbacks: MemberStatesOwner = {
     onLaterOwnGeneration: (at, generation, out) => lateBound.joiner?.onLaterOwnGeneration(at, generation, out),
     isUnconfirmed: (at, slot, record, out) => restartCheck.isUnconfirmed(at, slot, record, out),
     refutesAccusations: () => lateBound.joiner?.isUp ?? false,
@@ -101,17 +101,17 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
       else reconnect.found(address);
     },
   };
-  const memberStates = new MemberStates(parts, owner, now);
+  const memberStates = new MemberStates(parts, memberCallbacks, now);
   const antiEntropy = new AntiEntropy(parts, memberStates, outbox, now);
   const privateSuspicions = new PrivateSuspicions(parts, memberStates);
-  const prober = new Prober({ parts, memberStates, privateSuspicions, outbox, ...start });
-  const relay = new Relay(parts, outbox, start.drawSeq);
-  const joiner = new Joiner({ parts, memberStates, outbox, antiEntropy, ...start });
+  const prober = new Prober({ parts, memberStates, privateSuspicions, outbox, ...pingDeps });
+  const relay = new Relay(parts, outbox, pingDeps.nextSeq);
+  const joiner = new Joiner({ parts, memberStates, outbox, antiEntropy, ...pingDeps });
   const metadata = new Metadata(parts, memberStates, outbox);
   lateBound.joiner = joiner;
   lateBound.metadata = metadata;
   const digests = new TableDigests();
-  const spread = new Spread(parts, outbox, setup.heard ?? (() => undefined));
+  const spread = new Spread(parts, outbox, setup.onMessage ?? (() => undefined));
   const receiver = new Receiver({
     parts,
     memberStates,
@@ -150,19 +150,19 @@ function buildParts(now: MonotonicMs, setup: SwimSetup): SwimParts {
   const { options, identity, random } = setup;
   const self = new SelfState(identity);
   const table = new MemberTable(setup.catalogue ?? new MemberCatalogue());
-  if (setup.known === undefined) table.put(self.life, self.incarnation);
-  else table.copyFrom(setup.known);
+  if (setup.initialMembers === undefined) table.put(self.life, self.incarnation);
+  else table.copyFrom(setup.initialMembers);
   // Each update is transmitted a fixed number of times. During its first transmissions it counts as fresh, and is
   // gossiped at a faster rate. These two values determine how many transmissions that covers.
-  const freshness = { share: options.freshShare, least: options.gossipFanout * freshRounds };
+  const freshness = { transmissionFraction: options.freshShare, transmissionsMin: options.gossipFanout * freshRounds };
   const suspicions = new Suspicions(options);
   return {
     options,
     random,
     self,
     table,
-    gossip: new Dissemination(options.retransmitFactor, options.gossipQueueMax, freshness),
-    spreads: new Dissemination(options.retransmitFactor, spreadsMax, freshness),
+    updateQueue: new Dissemination(options.retransmitFactor, options.gossipQueueMax, freshness),
+    broadcastQueue: new Dissemination(options.retransmitFactor, spreadsMax, freshness),
     health: new LocalHealth(options.healthMax),
     suspicions,
     suspectNotices: new SuspectNotices(options, suspicions),
@@ -173,7 +173,7 @@ function buildParts(now: MonotonicMs, setup: SwimSetup): SwimParts {
     lastEpochs: new LastEpochs(),
     counts: createSwimCounts(),
     datagramSeal: setup.datagramSeal,
-    isAt: (address, origin) => address === origin || setup.leadsTo?.(address, origin) === true,
+    isSameAddress: (address, origin) => address === origin || setup.resolvesTo?.(address, origin) === true,
   };
 }
 

@@ -20,9 +20,9 @@ export interface SwimParts {
   readonly table: MemberTable;
   readonly random: Random;
   /** Queue of membership updates to gossip. */
-  readonly gossip: Dissemination;
+  readonly updateQueue: Dissemination;
   /** Queue of application messages. They get the space in a datagram that membership updates leave free. */
-  readonly spreads: Dissemination;
+  readonly broadcastQueue: Dissemination;
   /** This node's estimate of its own reliability, which scales its probe timeouts. */
   readonly health: LocalHealth;
   readonly suspicions: Suspicions;
@@ -42,7 +42,7 @@ export interface SwimParts {
    * Returns true if `address`, which a member advertises and which may contain a host name, is the same as `origin`,
    * the source address of a datagram.
    */
-  readonly isAt: (address: string, origin: string) => boolean;
+  readonly isSameAddress: (address: string, origin: string) => boolean;
 }
 
 /**

@@ -13,7 +13,7 @@ const patientMaxMs = 5500;
  * Largest cluster that gets the `patientMaxMs` limit. In a larger one, repeatedly removing and adding an unstable
  * member costs more than a delayed failover.
  */
-const impatientNodesMax = 200;
+const fastFailoverNodesMax = 200;
 
 /**
  * Profile for nodes on one machine: faster gossip rounds and reconnects, since delays are short and traffic costs
@@ -35,7 +35,7 @@ export function localSwim(): Partial<SwimOptions> {
  * traffic does not grow with the cluster, and the suspicion timeout follows the actual member count.
  */
 export function lanSwim(nodes: number): Partial<SwimOptions> {
-  return { ...sizesFor(nodes), ...(nodes <= impatientNodesMax ? { patientMaxMs } : {}) };
+  return { ...sizesFor(nodes), ...(nodes <= fastFailoverNodesMax ? { patientMaxMs } : {}) };
 }
 
 /**

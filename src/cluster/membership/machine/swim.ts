@@ -107,7 +107,7 @@ export class SwimMachine {
   }
 
   /** Enters `up` as the first node, without waiting for a seed to respond. */
-  comeUp(now: MonotonicMs, out: SwimEffects): void {
+  startAlone(now: MonotonicMs, out: SwimEffects): void {
     this.#engine.joiner.comeUp(now, out);
   }
 
@@ -116,7 +116,7 @@ export class SwimMachine {
     if (this.phase !== 'joining' && !this.#isRunning) return;
     this.#engine.parts.peerLags.advanceTo(now);
     this.#engine.receiver.receive(now, from, bytes, out);
-    this.#engine.metadata.begin(now, out);
+    this.#engine.metadata.startQueuedFetches(now, out);
   }
 
   tick(now: MonotonicMs, out: SwimEffects): void {
@@ -128,7 +128,7 @@ export class SwimMachine {
     prober.tick(now, out);
     relay.tick(now, out);
     memberStates.tick(now, out);
-    parts.suspectNotices.tick(now, (slot) => this.#engine.outbox.sendNotice(slot, out));
+    parts.suspectNotices.tick(now, (slot) => this.#engine.outbox.notifySuspect(slot, out));
     restartCheck.tick(now, out);
     metadata.tick(now, out);
     antiEntropy.tick(now, out);
@@ -154,10 +154,10 @@ export class SwimMachine {
     const { prober, relay, joiner, memberStates, parts, receiver } = this.#engine;
     parts.counts.stalled += 1;
     receiver.setLag(stallMs);
-    prober.slip(stallMs);
-    relay.slip(stallMs);
+    prober.postponeDeadlines(stallMs);
+    relay.postponeDeadlines(stallMs);
     joiner.postponeDeadlines(stallMs);
-    parts.suspicions.slip(stallMs, parts.contactCheck.recordStall(now, stallMs));
+    parts.suspicions.postponeDeadlines(stallMs, parts.contactCheck.recordStall(now, stallMs));
     if (stallMs <= parts.options.probePeriodMs) return;
     parts.health.change(1);
     // `refute` raises this node's incarnation above that of an accusation. None has arrived yet, so pass 0.
@@ -237,7 +237,7 @@ export class SwimMachine {
     const { name, epoch } = parts.self.life;
     const { incarnation } = parts.self;
     const slot = parts.table.findSlot(name);
-    parts.gossip.add(slot, partToBytes({ kind: 'left', name, epoch, incarnation }));
+    parts.updateQueue.add(slot, partToBytes({ kind: 'left', name, epoch, incarnation }));
     this.#gossipTo(leaveFanout, now, out);
     if (this.#isLeaveAnnounced) joiner.enter('left', undefined, out);
   }
@@ -261,7 +261,7 @@ export class SwimMachine {
   }
 
   get #hasUpdates(): boolean {
-    const { gossip, spreads } = this.#engine.parts;
+    const { updateQueue: gossip, broadcastQueue: spreads } = this.#engine.parts;
     return gossip.size + spreads.size > 0;
   }
 
@@ -277,7 +277,7 @@ export class SwimMachine {
   /** True once the `left` announcement is no longer in the gossip queue, or there is nobody to notify. */
   get #isLeaveAnnounced(): boolean {
     const { parts } = this.#engine;
-    return parts.table.liveCount <= 1 || !parts.gossip.has(parts.table.findSlot(parts.self.life.name));
+    return parts.table.liveCount <= 1 || !parts.updateQueue.has(parts.table.findSlot(parts.self.life.name));
   }
 
   /**
@@ -289,7 +289,8 @@ export class SwimMachine {
    */
   #accuseRefusing(now: MonotonicMs, slot: number, out: SwimEffects): void {
     const { parts, memberStates } = this.#engine;
-    const isCounted = (): boolean => parts.suspicions.find(slot)?.refusers.includes(parts.self.life.name) === true;
+    const isCounted = (): boolean =>
+      parts.suspicions.find(slot)?.refusalWitnesses.includes(parts.self.life.name) === true;
     const wasCounted = isCounted();
     memberStates.accuse(now, slot, true, out);
     if (!wasCounted && isCounted()) this.#gossip(now, out);

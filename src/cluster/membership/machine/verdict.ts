@@ -14,28 +14,30 @@ import type { Suspicion } from './suspicion.js';
  *   connection, which suggests that its process is gone, `suspicionRefusedMs` applies if it is shorter.
  * - In a cluster of four or more, this node's own probe has failed too, or two members accuse the suspect.
  */
-export function isConfirmed(now: MonotonicMs, suspicion: Suspicion, { options, table }: SwimParts): boolean {
+export function acceptsFailureReport(now: MonotonicMs, suspicion: Suspicion, { options, table }: SwimParts): boolean {
   const waitedMs = now - suspicion.startedAt;
   const refusedMs =
-    suspicion.refusers.length >= suspicion.refusersNeeded ? options.suspicionRefusedMs : Number.POSITIVE_INFINITY;
+    suspicion.refusalWitnesses.length >= suspicion.refusalWitnessesNeeded
+      ? options.suspicionRefusedMs
+      : Number.POSITIVE_INFINITY;
   const enoughMs = Math.min(suspicion.times.minMs, refusedMs) * acceptedTimeoutFraction;
   if (waitedMs < enoughMs) return false;
-  return suspicion.own || suspicion.accusers.length >= 2 || table.liveCount < 4;
+  return suspicion.hasOwnProbeFailed || suspicion.accusers.length >= 2 || table.liveCount < 4;
 }
 
 /**
  * Decides whether an expired suspicion is extended because this node is deaf: it receives nothing at all, so its own
- * network is probably down. The extension is limited by `extendableMs`. There is none if a member saw the suspect's
+ * network is probably down. The extension is limited by `extensionMaxMs`. There is none if a member saw the suspect's
  * machine refuse a connection, because then the suspect is probably the one that failed.
  */
-export function isExtended(
+export function shouldExtendSuspicion(
   now: MonotonicMs,
   suspicion: Suspicion,
   { options, contactCheck, table }: SwimParts,
 ): boolean {
-  if (!options.holdWhenDeaf || table.liveCount < deafMembersMin || suspicion.refusers.length > 0) return false;
+  if (!options.holdWhenDeaf || table.liveCount < deafMembersMin || suspicion.refusalWitnesses.length > 0) return false;
   if (!contactCheck.isSilent(now, options.probePeriodMs)) return false;
-  return suspicion.extendedMs + contactCheck.silentMs(now) < suspicion.extendableMs;
+  return suspicion.extendedMs + contactCheck.silentMs(now) < suspicion.extensionMaxMs;
 }
 
 /**

@@ -49,7 +49,7 @@ export class SwimView {
 
   /** Returns true if an alive member has this address. Scans all members, so use it rarely. */
   isMemberAt(address: string): boolean {
-    const { table, isAt } = this.#parts;
+    const { table, isSameAddress: isAt } = this.#parts;
     for (let slot = 0; slot < table.capacity; slot += 1) {
       if (table.isAlive(slot) && isAt(table.generationOf(slot).address, address)) return true;
     }
@@ -87,6 +87,6 @@ export class SwimView {
 
   /** Number of updates in the gossip queue. */
   get updateCount(): number {
-    return this.#parts.gossip.size;
+    return this.#parts.updateQueue.size;
   }
 }

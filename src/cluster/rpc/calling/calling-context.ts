@@ -25,7 +25,7 @@ import type { MethodKind } from '../api.js';
 import type { CallHead } from '../call-metadata.js';
 import type { CallScope, StreamCaller } from '../call-scope.js';
 import { withoutMeta } from '../context-meta.js';
-import type { LinkValues } from '../link-values.js';
+import type { LinkCodecs } from '../link-values.js';
 import type { NodeContexts } from '../node-contexts.js';
 import { type ActiveCall, CallQueue } from './call-queue.js';
 import type { LiveList } from '../../../base/collections/live-list.js';
@@ -51,7 +51,7 @@ export interface CallingContext {
   /** Serves the calls whose chosen instance is on this node. */
   readonly server: RpcServer;
   /** Provides the codec for the values on each link (the connection to one peer). */
-  readonly values: LinkValues;
+  readonly values: LinkCodecs;
   readonly routes: CallRoutes;
   /** Unfinished calls, which are abandoned when the node stops. */
   readonly active: LiveList<ActiveCall>;
@@ -59,7 +59,7 @@ export interface CallingContext {
   /** Identifies this node in the errors that it sends. */
   readonly origin: ErrorOrigin;
   /** For a client of a single RSocket server: returns the server's reason for closing the connection. */
-  readonly findServerEnd?: (() => ServerEnd | undefined) | undefined;
+  readonly findCloseReason?: (() => ServerEnd | undefined) | undefined;
 }
 
 /** Encodes the metadata of calls (route, deadline and headers) in the format that the peer of a link reads. */
@@ -120,7 +120,7 @@ export function planCall(method: ClientMethod, options: CallOptions, defaultMs: 
   if (contexts !== undefined && !isSystemService(method.service)) {
     return planInContext(method, contexts.addMeta(options), defaultMs, contexts);
   }
-  const outer = scope.outerOf(method.service);
+  const outer = scope.findInheritedLimits(method.service);
   if (outer === undefined && defaultMs === method.timeoutMs && isPlainCall(method, options)) {
     return planPlainCall(method, options);
   }
@@ -143,17 +143,20 @@ export function captureCaller({ scope, contexts }: CallingContext, service: stri
 export function planRead(
   method: ClientMethod,
   options: CallOptions,
-  caller: StreamCaller | undefined,
+  creator: StreamCaller | undefined,
 ): CallPlan | ClusterError {
-  if (caller === undefined) return planCall(method, options, Infinity);
-  const optionsWithReaderLimits = withReaderLimits(method, options, caller);
-  const readerDepth = method.shared.scope.outerOf(method.service)?.depth ?? 0;
+  if (creator === undefined) return planCall(method, options, Infinity);
+  const optionsWithReaderLimits = withReaderLimits(method, options, creator);
+  const readerDepth = method.shared.scope.findInheritedLimits(method.service)?.depth ?? 0;
   const { contexts, scope } = method.shared;
   const planHere = (): CallPlan | ClusterError => planCall(method, optionsWithReaderLimits, Infinity);
   // If a handler creates a stream and then reads it in a detached context, it wants the stream to outlive the request.
   // So the call must not inherit the deadline and cancellation of its creator, and is planned detached too.
-  const isDetached = scope.context?.detachedAt !== undefined && caller.context?.detachedAt === undefined;
-  const plan = caller.enter(() => (isDetached && contexts ? contexts.run({ detached: true }, planHere) : planHere()));
+  const isOnlyReaderDetached =
+    scope.context?.nearestDetached !== undefined && creator.context?.nearestDetached === undefined;
+  const plan = creator.enter(() =>
+    isOnlyReaderDetached && contexts ? contexts.run({ detached: true }, planHere) : planHere(),
+  );
   return plan instanceof ClusterError || plan.depth > readerDepth ? plan : { ...plan, depth: readerDepth + 1 };
 }
 
@@ -161,18 +164,18 @@ export function planRead(
  * Adds the reader's deadline and cancellation to the options, unless the reader runs in the same context as the code
  * that created the stream.
  */
-function withReaderLimits({ shared, service }: ClientMethod, options: CallOptions, caller: StreamCaller): CallOptions {
+function withReaderLimits({ shared, service }: ClientMethod, options: CallOptions, creator: StreamCaller): CallOptions {
   const { context } = shared.scope;
-  if (context !== undefined && context === caller.context) return options;
+  if (context !== undefined && context === creator.context) return options;
   // A stream that was created in a detached context stays detached, even if it is read outside that context.
-  const detachedAt = caller.context?.detachedAt;
-  if (detachedAt !== undefined && detachedAt !== context?.detachedAt) return options;
-  const leftMs = (context ?? shared.scope.outerOf(service))?.remainingMs() ?? Infinity;
+  const detachedAt = creator.context?.nearestDetached;
+  if (detachedAt !== undefined && detachedAt !== context?.nearestDetached) return options;
+  const leftMs = (context ?? shared.scope.findInheritedLimits(service))?.remainingMs() ?? Infinity;
   const signal = context?.joinSignal(options.signal);
   return { ...options, timeoutMs: Math.min(options.timeoutMs ?? Infinity, leftMs), ...(signal && { signal }) };
 }
 
-type OuterCall = ReturnType<CallScope['outerOf']>;
+type OuterCall = ReturnType<CallScope['findInheritedLimits']>;
 
 /**
  * Plans a call on a node with context propagation. The request context supplies the deadline and cancellation, and the
@@ -184,7 +187,7 @@ function planInContext(
   defaultMs: number,
   contexts: NodeContexts,
 ): CallPlan | ClusterError {
-  const outer = method.shared.scope.outerOf(method.service);
+  const outer = method.shared.scope.findInheritedLimits(method.service);
   if (contexts.current() === undefined) return planWithInheritedLimits(method, options, defaultMs, outer);
   const isAwaited = method.kind !== 'one-way';
   const signal = isAwaited ? contexts.joinSignal(options.signal) : undefined;
@@ -211,7 +214,7 @@ function planWithInheritedLimits(
   }
   const headersError = options.headers === undefined ? undefined : findHeadersError(options.headers);
   if (headersError !== undefined) return new ClusterError('too-large', headersError);
-  const headers = method.shared.scope.inject(options.headers);
+  const headers = method.shared.scope.addTraceHeaders(options.headers);
   const queue = timeoutMs === method.timeoutMs ? method.defaultPlan.queue : undefined;
   const abort = options.signal === undefined ? undefined : new AbortListener(options.signal);
   return { options, timeoutMs, depth: (outer?.depth ?? 0) + 1, headers, queue, abort };
@@ -236,7 +239,7 @@ function planPlainCall(method: ClientMethod, options: CallOptions): CallPlan {
  */
 function isPlainCall({ shared }: ClientMethod, { timeoutMs, signal, headers }: CallOptions): boolean {
   if ((timeoutMs !== undefined && !(timeoutMs > 0)) || signal !== undefined || headers !== undefined) return false;
-  return shared.scope.inject(undefined) === undefined;
+  return shared.scope.addTraceHeaders(undefined) === undefined;
 }
 
 /** The error of a call that its caller cancelled. */

@@ -46,7 +46,7 @@ export class ItemStream<T> implements RpcStream<T> {
     for await (const item of queue) {
       yield item;
       const wasFull = held.isFull;
-      held.finish();
+      held.markProcessed();
       // Requesting 0 items grants no credit. It only wakes a local source that paused while `held` was full.
       if (wasFull) call.request(0);
     }

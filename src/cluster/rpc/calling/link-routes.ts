@@ -28,12 +28,16 @@ export class LinkRoutes implements CallRoutes {
     const route = target.route?.link === link ? target.route : this.#findRoute(target, link, method);
     // Most calls are not nested and have no headers, so their metadata differs only in the remaining time. It is cached
     // below, and later calls with the same remaining time reuse it.
-    const isPlain = route.known && head.depth <= 1 && head.headers === undefined;
+    const isCacheable = route.isKnownToPeer && head.depth <= 1 && head.headers === undefined;
     const fullRoute = { service: method.service, instanceId: target.instanceId, method: method.name };
-    const define = route.known && route.number > 0 ? undefined : fullRoute;
-    writeCallMetadata(this.#writer, { number: route.number, define, version: link.peer.wireVersion }, head);
+    const routeToDefine = route.isKnownToPeer && route.number > 0 ? undefined : fullRoute;
+    writeCallMetadata(
+      this.#writer,
+      { number: route.number, define: routeToDefine, version: link.peer.wireVersion },
+      head,
+    );
     const written = this.#writer.take();
-    if (isPlain && define === undefined) {
+    if (isCacheable && routeToDefine === undefined) {
       route.cachedMetadata = written;
       route.cachedRemainingMs = head.remainingMs;
     }
@@ -50,7 +54,7 @@ export class LinkRoutes implements CallRoutes {
       // call on them spells out the route again.
       const number = routes.size >= routesMax ? 0 : routes.size + 1;
       // -1 matches no remaining time, since nothing is cached yet.
-      route = { link, number, known: false, cachedRemainingMs: -1, cachedMetadata: undefined };
+      route = { link, number, isKnownToPeer: false, cachedRemainingMs: -1, cachedMetadata: undefined };
       if (number > 0) routes.set(key, route);
     }
     target.route = route;

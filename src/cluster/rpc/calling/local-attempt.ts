@@ -85,7 +85,7 @@ export class LocalPort implements ResponsePort {
     if (this.ended) return;
     const item = this.#check.passItem(value);
     this.handlerCredit -= 1;
-    this.#listener.value(item);
+    this.#listener.onItem(item);
   }
 
   answer(value: unknown): void {
@@ -111,6 +111,6 @@ export class LocalPort implements ResponsePort {
   request(count: number): void {
     if (this.ended) return;
     this.inputCredit += count;
-    this.#listener.credited();
+    this.#listener.onCreditGranted();
   }
 }

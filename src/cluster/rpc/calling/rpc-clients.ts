@@ -97,7 +97,7 @@ export class RpcClients implements PoolContext {
   }
 
   findServerEnd(): ServerEnd | undefined {
-    return this.shared.findServerEnd?.();
+    return this.shared.findCloseReason?.();
   }
 
   instances(service: string): readonly ServiceInstance[] {
@@ -189,7 +189,7 @@ export class RpcClients implements PoolContext {
   #reportMismatch(expected: ServiceDescription, instance: ServiceInstance): void {
     const mismatch = findMismatch(expected, instance.service);
     if (mismatch === undefined) return;
-    const { why, isComplete } = mismatch;
+    const { why, affectsAllMethods: isComplete } = mismatch;
     const fields = { service: expected.name, node: instance.node, id: instance.id, why };
     const { logger } = this.#deps;
     if (isComplete) {
@@ -239,7 +239,9 @@ export class RpcClients implements PoolContext {
 
   #createRetry(options: ClientOptions): RetryPolicy {
     const clientOverrides =
-      options.retry === undefined ? {} : read(callRetryField, options.retry, { of: 'a client', path: ['retry'] });
+      options.retry === undefined
+        ? {}
+        : read(callRetryField, options.retry, { ownerName: 'a client', path: ['retry'] });
     return new RetryPolicy({ ...this.#options.retry, ...clientOverrides }, this.#deps.random);
   }
 }

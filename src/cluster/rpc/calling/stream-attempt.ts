@@ -35,20 +35,20 @@ export interface AttemptListener {
    * link.
    */
   readonly isFull?: boolean;
-  value(value: unknown): void;
+  onItem(value: unknown): void;
   ended(): void;
   failed(failure: FailedAttempt): void;
   /** The caller may send more items. */
-  credited(): void;
+  onCreditGranted(): void;
   /** The handler's side has cancelled the caller's items. */
-  stopped(): void;
+  onInputCancelled(): void;
 }
 
 interface AttemptContext {
   readonly clock: Clock;
   readonly origin: ErrorOrigin;
   /** For a client of a single RSocket server: returns the server's reason for closing the connection. */
-  readonly findServerEnd?: (() => ServerEnd | undefined) | undefined;
+  readonly findCloseReason?: (() => ServerEnd | undefined) | undefined;
 }
 
 /** An attempt whose handler is on another node. The `on…` methods receive the frames of its RSocket stream. */
@@ -109,7 +109,7 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
     if (isLongValue(payload) && codec instanceof LinkCodec) this.#longValueQueue ??= this.#openQueue(codec);
     if (this.#longValueQueue !== undefined) return this.#longValueQueue.add(payload);
     try {
-      this.#listener.value(decodeData(codec, payload));
+      this.#listener.onItem(decodeData(codec, payload));
     } catch (cause) {
       this.#failAttempt(cause);
     }
@@ -121,23 +121,23 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   }
 
   onFail(streamError: StreamFault): void {
-    const failure = toFailedAttempt(streamError, this.#node, this.#shared.findServerEnd?.());
+    const failure = toFailedAttempt(streamError, this.#node, this.#shared.findCloseReason?.());
     if (this.#longValueQueue === undefined) this.#listener.failed(failure);
     else this.#longValueQueue.after(() => this.#listener.failed(failure));
   }
 
   onCredit(): void {
-    this.#listener.credited();
+    this.#listener.onCreditGranted();
   }
 
   onCancel(): void {
-    this.#listener.stopped();
+    this.#listener.onInputCancelled();
   }
 
   #openQueue(codec: LinkCodec): LongValueQueue {
     const take = (value: unknown): void => {
       try {
-        this.#listener.value(value);
+        this.#listener.onItem(value);
       } catch (cause) {
         this.#failAttempt(cause);
       }

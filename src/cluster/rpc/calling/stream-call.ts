@@ -11,7 +11,7 @@ import { nameCall, rejectAtCaller } from './caller-stack.js';
 import { type CallPlan, cancelledError, type ClientMethod } from './calling-context.js';
 import { LocalAttempt } from './local-attempt.js';
 import { findSizeError } from '../payload-size.js';
-import { captureEntry, type EnterContext } from '../emit-in.js';
+import { captureContextRunner, type EnterContext } from '../emit-in.js';
 import { ignoresCredit, type Pump, type PumpTarget, startPump } from '../pump.js';
 import type { FailedAttempt } from '../remote-error.js';
 import type { CallOptions } from '../service-types.js';
@@ -61,7 +61,7 @@ export interface StreamCallParts {
  * `cancel`. Each `Target.begin` is matched by one `Target.end`. The source of a channel is closed when the call ends.
  */
 export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, ActiveCall {
-  readonly #parts: StreamCallParts;
+  readonly #params: StreamCallParts;
   readonly #receiver: ItemReceiver<unknown>;
   /**
    * Enters the async context of the code that called the method. Set only on a node with context propagation. Credit
@@ -91,21 +91,22 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   /** Controller of `signal`, which notifies a channel's source that the call has ended. Created on first use. */
   #abort: AbortController | undefined;
   /** Targets of failed attempts, which a retry avoids. */
-  #excluded: readonly Target[] = [];
+  #failedTargets: readonly Target[] = [];
   /** Number of attempts so far, including the current one. */
   #attemptCount = 0;
-  #flowing = false;
+  #hasStartedFlowing = false;
   /** True if a failed attempt may have entered a handler. */
-  #hasRun = false;
+  #mayHaveRun = false;
   #ended = false;
 
   constructor(parts: StreamCallParts, receiver: ItemReceiver<unknown>) {
-    this.#parts = parts;
+    this.#params = parts;
     const { shared, service } = parts.method;
     // The constructor runs in the code that reads the stream. Items are delivered in that context, while the source of
     // a channel is read in the context of the code that called the method.
-    const enterReaderContext = shared.contexts === undefined || isSystemService(service) ? undefined : captureEntry();
-    this.#enterCallerContext = enterReaderContext && (parts.caller?.enter(captureEntry) ?? enterReaderContext);
+    const enterReaderContext =
+      shared.contexts === undefined || isSystemService(service) ? undefined : captureContextRunner();
+    this.#enterCallerContext = enterReaderContext && (parts.caller?.enter(captureContextRunner) ?? enterReaderContext);
     this.#receiver = enterReaderContext === undefined ? receiver : receiveIn(receiver, enterReaderContext);
     this.#startedAt = shared.clock.now();
     this.deadlineAt = after(this.#startedAt, parts.plan.timeoutMs);
@@ -117,18 +118,20 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   #begin(): void {
-    const { shared, retry } = this.#parts.method;
+    const { shared, retry } = this.#params.method;
     shared.counters.calls.add();
     shared.active.add(this);
     if (this.deadlineAt !== Number.POSITIVE_INFINITY) shared.deadlines.set(this, this.deadlineAt);
-    this.#parts.plan.abort?.start((reason) => this.#terminate(cancelledError(reason)));
+    this.#params.plan.abort?.start((reason) => this.#terminate(cancelledError(reason)));
     // Each new call adds to the budget that limits retries.
     retry.refillBudget();
     this.#startAttempt();
-    const { method, input } = this.#parts;
+    const { method, input } = this.#params;
     // A source that ignores credit, such as an RxJS Subject, does not replay what it has emitted. So subscribe to it
     // now instead of waiting for credit.
-    if (method.kind === 'channel' && !this.#ended && !this.#flowing && ignoresCredit(input)) this.#startPump();
+    if (method.kind === 'channel' && !this.#ended && !this.#hasStartedFlowing && ignoresCredit(input)) {
+      this.#startPump();
+    }
   }
 
   /** Grants the handler credit for `count` more items. */
@@ -157,15 +160,15 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   onDeadline(): void {
-    const { service, name, shared } = this.#parts.method;
+    const { service, name, shared } = this.#params.method;
     shared.counters.deadlines.add();
     this.#terminate(new ClusterError('deadline-exceeded', `${service}.${name} ran out of time`), true);
   }
 
   /** An item has arrived from the handler. This and the next four methods implement `AttemptListener`. */
-  value(value: unknown): void {
+  onItem(value: unknown): void {
     if (this.#ended) return;
-    this.#flowing = true;
+    this.#hasStartedFlowing = true;
     this.#receiver.item(value);
   }
 
@@ -177,22 +180,22 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
 
   failed(failure: FailedAttempt): void {
     // The stack of an error from a node shows only library code, so replace it with the name of the method.
-    if (failure.error.node !== undefined) nameCall(failure.error, this.#parts.method);
+    if (failure.error.node !== undefined) nameCall(failure.error, this.#params.method);
     if (this.#ended) return;
     this.#attemptFailed(failure);
   }
 
   /** The handler of a channel has granted credit for more of the caller's items. */
-  credited(): void {
-    if (this.#ended || this.#parts.method.kind !== 'channel') return;
-    this.#flowing = true;
+  onCreditGranted(): void {
+    if (this.#ended || this.#params.method.kind !== 'channel') return;
+    this.#hasStartedFlowing = true;
     this.#runInCallerContext(() => (this.#pump === undefined ? this.#startPump() : this.#pump.onCreditAvailable()));
   }
 
   /** The handler of a channel wants no more of the caller's items. */
-  stopped(): void {
+  onInputCancelled(): void {
     // Before the call is flowing, another attempt may still need the items.
-    if (this.#flowing) this.#runInCallerContext(() => this.#pump?.stop());
+    if (this.#hasStartedFlowing) this.#runInCallerContext(() => this.#pump?.stop());
   }
 
   /**
@@ -243,10 +246,10 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   #startAttempt(): void {
-    const { method, options } = this.#parts;
+    const { method, options } = this.#params;
     const now = method.shared.turn.now();
     this.#attemptCount += 1;
-    const target = method.pool.choose(options, options.select ?? method.select, now, this.#excluded);
+    const target = method.pool.choose(options, options.select ?? method.select, now, this.#failedTargets);
     if (target instanceof ClusterError) {
       this.#attemptFailed({ error: target, notExecuted: true, peerFailed: false });
       return;
@@ -259,7 +262,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   #openRemote(target: Target): void {
-    const { method, input, credit } = this.#parts;
+    const { method, input, credit } = this.#params;
     const { shared, kind } = method;
     const { link } = target;
     if (link === undefined) return this.#onLinkRefused(target, 'down');
@@ -284,7 +287,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   #openLocal(target: Target): void {
-    const { method, input, credit } = this.#parts;
+    const { method, input, credit } = this.#params;
     const { shared, kind, service, name, local } = method;
     let localInput: unknown;
     try {
@@ -317,8 +320,8 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
 
   /** The metadata of an attempt. A `remainingMs` of 0 means no deadline. */
   #buildCallHead(): { remainingMs: number; depth: number; headers: CallPlan['headers'] } {
-    const { timeoutMs, depth, headers } = this.#parts.plan;
-    const leftMs = this.deadlineAt - this.#parts.method.shared.turn.now();
+    const { timeoutMs, depth, headers } = this.#params.plan;
+    const leftMs = this.deadlineAt - this.#params.method.shared.turn.now();
     return { remainingMs: timeoutMs === Number.POSITIVE_INFINITY ? 0 : Math.max(1, Math.ceil(leftMs)), depth, headers };
   }
 
@@ -328,23 +331,23 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   #startPump(): void {
-    const pump = startPump(this.#parts.input, this);
+    const pump = startPump(this.#params.input, this);
     if (this.#ended) pump.stop();
     else this.#pump = pump;
   }
 
   #attemptFailed(failure: FailedAttempt): void {
-    const { retry, idempotent, shared } = this.#parts.method;
+    const { retry, idempotent, shared } = this.#params.method;
     const target = this.#target;
     this.#releaseTarget(failure.peerFailed);
     this.#currentAttempt = undefined;
     const { error, notExecuted } = failure;
-    if (!notExecuted) this.#hasRun = true;
+    if (!notExecuted) this.#mayHaveRun = true;
     // After an item even an idempotent stream is not repeated, because the reader would get the first items twice.
-    const mayRepeat = idempotent && !this.#flowing && this.#parts.method.kind === 'stream';
+    const mayRepeat = idempotent && !this.#hasStartedFlowing && this.#params.method.kind === 'stream';
     const attemptFailure = { code: error.code, notExecuted, idempotent: mayRepeat, attempt: this.#attemptCount };
-    const isLeftToCaller = this.#parts.options[retriedByCaller]?.(error) === true;
-    const delayMs = this.#flowing || isLeftToCaller ? undefined : retry.decide(attemptFailure);
+    const isLeftToCaller = this.#params.options[retriedByCaller]?.(error) === true;
+    const delayMs = this.#hasStartedFlowing || isLeftToCaller ? undefined : retry.decide(attemptFailure);
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#end(false);
@@ -353,7 +356,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
       return;
     }
     shared.counters.retries.add();
-    if (target !== undefined) this.#excluded = [...this.#excluded, target];
+    if (target !== undefined) this.#failedTargets = [...this.#failedTargets, target];
     shared.clock.setTimer(retryAt, () => {
       if (!this.#ended) this.#startAttempt();
     });
@@ -367,14 +370,15 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     if (this.#ended) return;
     const attempt = this.#currentAttempt;
     // If no handler can have been entered, mark the error as "did not run", so that the caller may safely try again.
-    const error = attempt === undefined && !this.#hasRun && !this.#flowing ? markAsNotRun(reason) : reason;
+    const error =
+      attempt === undefined && !this.#mayHaveRun && !this.#hasStartedFlowing ? markAsNotRun(reason) : reason;
     this.#end(false);
     attempt?.cancel(error);
     this.#reportFailure(error, mayReplaceStack);
   }
 
   #reportFailure(error: ClusterError, needsCallerStack: boolean): void {
-    const { method } = this.#parts;
+    const { method } = this.#params;
     method.shared.counters.failed.add();
     this.#receiver.failed(error, needsCallerStack ? () => rejectAtCaller(method, error) : undefined);
   }
@@ -383,22 +387,22 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   #releaseTarget(peerFailed: boolean): void {
     const target = this.#target;
     this.#target = undefined;
-    target?.end(this.#parts.method.shared.turn.now(), this.#startedAt, peerFailed);
+    target?.end(this.#params.method.shared.turn.now(), this.#startedAt, peerFailed);
   }
 
   #end(peerFailed: boolean): void {
-    const { shared } = this.#parts.method;
+    const { shared } = this.#params.method;
     this.#ended = true;
     this.#releaseTarget(peerFailed);
     this.#currentAttempt = undefined;
     shared.active.delete(this);
     shared.deadlines.cancel(this);
-    this.#parts.plan.abort?.stop();
-    if (this.#parts.method.kind === 'channel') this.#runInCallerContext(() => this.#stopInput());
+    this.#params.plan.abort?.stop();
+    if (this.#params.method.kind === 'channel') this.#runInCallerContext(() => this.#stopInput());
   }
 
   #stopInput(): void {
-    if (this.#pump === undefined) releaseSource(this.#parts.input);
+    if (this.#pump === undefined) releaseSource(this.#params.input);
     else this.#pump.stop();
     this.#abort?.abort();
   }

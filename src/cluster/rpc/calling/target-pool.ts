@@ -75,7 +75,7 @@ export class TargetPool {
   /** Chooses the instance for a call, or returns why there is none. One of `excluded` is chosen only when there is no other. */
   choose(options: CallOptions, strategy: Select, now: MonotonicMs, excluded: readonly Target[]): Target | ClusterError {
     let candidates = this.#findCandidates(options);
-    if (candidates.length === 0) return this.findReason(options);
+    if (candidates.length === 0) return this.explainNoTarget(options);
     if (options.idempotencyKey !== undefined) {
       candidates = candidates.filter(supportsIdempotencyKeys);
       if (candidates.length === 0) {
@@ -97,11 +97,11 @@ export class TargetPool {
       }
     }
     if (typeof strategy === 'function') return this.#chooseBy(strategy, candidates);
-    return this.#parts.balancer.choose(strategy, candidates, options.key) ?? this.findReason(options);
+    return this.#parts.balancer.choose(strategy, candidates, options.key) ?? this.explainNoTarget(options);
   }
 
   /** Returns why no instance can be called with these options. */
-  findReason(options: CallOptions): ClusterError {
+  explainNoTarget(options: CallOptions): ClusterError {
     const { stopReason } = this.#context;
     if (stopReason !== undefined) return new ClusterError('stopped', stopReason, { ran: false });
     const { name } = this.#parts.expected;
@@ -186,7 +186,7 @@ export class TargetPool {
     const { expected, method } = this.#parts;
     if (method !== undefined) return findIncompatibility(expected, service, method);
     const mismatch = findMismatch(expected, service);
-    return mismatch?.isComplete === true ? mismatch.why : undefined;
+    return mismatch?.affectsAllMethods === true ? mismatch.why : undefined;
   }
 }
 

@@ -21,7 +21,7 @@ export interface TargetRoute {
   readonly link: Link;
   readonly number: number;
   /** True once the peer has responded to a call that spelled out the route. Later calls send only the number. */
-  known: boolean;
+  isKnownToPeer: boolean;
   /** The remaining time that is encoded in `cachedMetadata`. It is the same for most calls of a client. */
   cachedRemainingMs: number;
   /** The metadata of the last call that was not nested in another and had no headers, for reuse. */

@@ -141,7 +141,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
   onFail(streamError: StreamFault): void {
     if (this.queue === undefined) return;
     // Only a client of a single RSocket server has this: the server's reason for closing the connection.
-    const serverEnd = this.#method.shared.findServerEnd?.();
+    const serverEnd = this.#method.shared.findCloseReason?.();
     const { error, notExecuted, peerFailed } = toFailedAttempt(streamError, this.#target?.node ?? '', serverEnd);
     if (streamError.kind === 'remote' && !notExecuted) this.#markRouteKnown();
     this.#onAttemptFailed(error, notExecuted, peerFailed);
@@ -363,7 +363,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#cleanUp();
       // `notExecuted` applies only to the last attempt. If an earlier one may have run, report its error instead.
-      const reported = notExecuted ? (past?.mayHaveRun ?? error) : error;
+      const reported = notExecuted ? (past?.errorThatMayHaveRun ?? error) : error;
       // A local rejection is usually created inside the caller's own call, so its stack already shows the caller.
       this.#reject(reported, !notExecuted || reported.node !== undefined);
       return;
@@ -373,7 +373,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     this.#pastAttempts = {
       count: attempt,
       targets: target === undefined ? earlierTargets : [...earlierTargets, target],
-      mayHaveRun: notExecuted ? past?.mayHaveRun : error,
+      errorThatMayHaveRun: notExecuted ? past?.errorThatMayHaveRun : error,
       retriedAt: undefined,
     };
     shared.clock.setTimer(retryAt, () => {
@@ -405,7 +405,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
 
   #mayHaveRun(): boolean {
     const current = this.#currentAttempt;
-    if (this.#pastAttempts?.mayHaveRun !== undefined) return true;
+    if (this.#pastAttempts?.errorThatMayHaveRun !== undefined) return true;
     if (current === undefined) return false;
     // For a remote attempt it is unknown whether the handler was entered, so assume that it was.
     return 'isEntered' in current ? current.isEntered : true;
@@ -437,7 +437,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     const route = this.#target?.route;
     const current = this.#currentAttempt;
     const link = current !== undefined && 'link' in current ? current.link : undefined;
-    if (route !== undefined && route.link === link) route.known = true;
+    if (route !== undefined && route.link === link) route.isKnownToPeer = true;
   }
 }
 
@@ -446,7 +446,7 @@ interface PastAttempts {
   readonly count: number;
   readonly targets: readonly Target[];
   /** The error of the last attempt that may have entered a handler. */
-  readonly mayHaveRun: ClusterError | undefined;
+  readonly errorThatMayHaveRun: ClusterError | undefined;
   /** Start time of the retry that followed these attempts, once it has begun. */
   retriedAt: MonotonicMs | undefined;
 }

@@ -26,7 +26,7 @@ export function waitForInstances(
       unlisten();
     };
     const check = (): void => {
-      if (clients.stopReason !== undefined) reject(pool.findReason({}));
+      if (clients.stopReason !== undefined) reject(pool.explainNoTarget({}));
       else if (pool.reachable.length >= instancesMin) resolve();
       else return;
       stopWaiting();
@@ -34,7 +34,7 @@ export function waitForInstances(
     const cancelTimer = clock.setTimer(after(clock.now(), timeoutMs), () => {
       stopWaiting();
       const { length } = pool.reachable;
-      const reason = pool.findReason({});
+      const reason = pool.explainNoTarget({});
       if (length === 0 && reason.code === 'incompatible') {
         reject(reason);
         return;

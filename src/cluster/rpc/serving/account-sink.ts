@@ -6,7 +6,7 @@ import type { AccountCall } from './link-accounts.js';
 import type { ServedCall } from './served-call.js';
 
 /** The error of a channel whose caller sends more items than the handler has requested (its credit). */
-export function beyondCredit(): ClusterError {
+export function creditExceededError(): ClusterError {
   return new ClusterError('protocol', 'the caller sent more items than it had credit for');
 }
 
@@ -19,7 +19,7 @@ export function beyondCredit(): ClusterError {
  * queue, which calls `onValue` with each value. The call starts only when the first value is decoded, and its input ends
  * only after the last.
  */
-export class AccountSink implements StreamSink, ValueReceiver {
+export class DecodingSink implements StreamSink, ValueReceiver {
   readonly #innerSink: StreamSink;
   readonly #call: ServedCall;
   /**
@@ -56,7 +56,7 @@ export class AccountSink implements StreamSink, ValueReceiver {
         this.#state = 'started';
         this.#call.start(value);
       } else if (this.#call.receive(value)) this.#accountCall?.chargeValue(value);
-      else this.fail(beyondCredit());
+      else this.fail(creditExceededError());
     } catch (error) {
       this.fail(ClusterError.from(error, 'overloaded'));
     }

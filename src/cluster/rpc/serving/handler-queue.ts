@@ -7,7 +7,7 @@ import type { ServedCall, ServingContext } from './served-call.js';
  * Calls are queued once the node has handled calls for this long without a break. Thousands of cheap calls stay below
  * it.
  */
-const runMsMax = 100;
+const busyMsMax = 100;
 /**
  * Scheduler cost of one call. It is 0 so that only time ends a slice: with a limit on their number, cheap calls could
  * arrive faster than they leave the queue.
@@ -20,12 +20,12 @@ const callCost = 0;
  * count towards the node's limit on concurrently served calls (`servedMax`).
  */
 export class HandlerQueue {
-  readonly #turn: TurnClock;
+  readonly #cachedClock: TurnClock;
   readonly #scheduler: ClientScheduler;
   #size = 0;
 
-  constructor({ clock, turn }: ServingContext) {
-    this.#turn = turn;
+  constructor({ clock, cachedClock: turn }: ServingContext) {
+    this.#cachedClock = turn;
     this.#scheduler = new ClientScheduler(clock);
   }
 
@@ -39,7 +39,9 @@ export class HandlerQueue {
    */
   start(call: ServedCall, input: unknown): void {
     // Start immediately unless the node has been busy for too long, or the call would overtake queued ones.
-    if ((this.#size === 0 && this.#turn.runMs < runMsMax) || isSystemService(call.service)) return call.start(input);
+    if ((this.#size === 0 && this.#cachedClock.runMs < busyMsMax) || isSystemService(call.service)) {
+      return call.start(input);
+    }
     // The call stores its input until `startQueued` runs the handler.
     call.enqueue(input);
     this.#size += 1;

@@ -18,13 +18,13 @@ import { callerHeader, isSystemService, userHeader, viaHeader } from '../../acce
 import type { MethodKind } from '../api.js';
 import type { CallHead, Route, RoutedHead } from '../call-metadata.js';
 import { readCompositeMetadata } from '../composite-metadata.js';
-import { isDefinitionsRequest, LinkCodec, type LinkValues } from '../link-values.js';
+import { isDefinitionsRequest, LinkCodec, type LinkCodecs } from '../link-values.js';
 import { createRawCodec, decodeData } from '../raw-codec.js';
 import type { Registration, ServedMethod } from './registration.js';
 import type { ErrorOrigin } from '../../../base/error-body.js';
 import { writeError } from '../remote-error.js';
 import { toForeignCodec } from '../foreign-codec.js';
-import { AccountSink } from './account-sink.js';
+import { DecodingSink } from './account-sink.js';
 import { HandlerQueue } from './handler-queue.js';
 import type { AccountCall, LinkAccounts } from './link-accounts.js';
 import { LongInputs } from './long-inputs.js';
@@ -37,7 +37,7 @@ export interface RpcServerDeps {
   readonly links: Links;
   /** Codec for calls between nodes. */
   readonly codec: Codec;
-  readonly values: LinkValues;
+  readonly linkCodecs: LinkCodecs;
   /**
    * Codecs for RSocket clients that are not nodes. The name of a codec is its media type, and the first is the default.
    */
@@ -121,21 +121,21 @@ export class RpcServer {
   /** Adds a registration. Returns false when the service has one with this id. */
   add(registration: Registration): boolean {
     const { name } = registration.contract;
-    const ids = this.#services.get(name) ?? new Map<string, Registration>();
-    if (ids.has(registration.id)) return false;
-    this.#services.set(name, ids.set(registration.id, registration));
+    const registrationsById = this.#services.get(name) ?? new Map<string, Registration>();
+    if (registrationsById.has(registration.id)) return false;
+    this.#services.set(name, registrationsById.set(registration.id, registration));
     this.#revision += 1;
     return true;
   }
 
   /** Removes a registration. Its running calls continue, and its queued calls are rejected when they are dequeued. */
   remove(registration: Registration): void {
-    const ids = this.#services.get(registration.contract.name);
-    if (ids?.get(registration.id) !== registration) return;
-    ids.delete(registration.id);
+    const registrationsById = this.#services.get(registration.contract.name);
+    if (registrationsById?.get(registration.id) !== registration) return;
+    registrationsById.delete(registration.id);
     registration.state.isStopped = true;
     this.#revision += 1;
-    if (ids.size === 0) this.#services.delete(registration.contract.name);
+    if (registrationsById.size === 0) this.#services.delete(registration.contract.name);
   }
 
   /**
@@ -186,7 +186,7 @@ export class RpcServer {
     if (request === undefined) return refuseMalformed(stream);
     const { account } = stream.link.peer;
     if (account !== undefined) return this.#acceptForAccount(incoming, request, account);
-    const method = this.#findForClient(request, methodKindByInteraction[interaction]);
+    const method = this.#findForForeignClient(request, methodKindByInteraction[interaction]);
     if (method instanceof ClusterError) return this.#refuse(stream, method);
     const codec = method.raw ? this.#rawCodec : request.codec;
     if (codec === undefined) return this.#refuse(stream, this.#unknownType(request.dataType));
@@ -210,7 +210,11 @@ export class RpcServer {
       // The connection's own login may restrict the services further.
       stream.link.peer.requireCall?.(request.route.service);
       accountCall = accounts.openCall(account, this.#accountCallsMax, request.headers);
-      const method = this.#findForClient(request, methodKindByInteraction[interaction], accounts.mayCallAll(account));
+      const method = this.#findForForeignClient(
+        request,
+        methodKindByInteraction[interaction],
+        accounts.mayCallAll(account),
+      );
       if (method instanceof ClusterError) throw method;
       accountCall.isRaw = method.raw;
       const codec = method.raw ? this.#rawCodec : request.codec;
@@ -249,7 +253,7 @@ export class RpcServer {
       const port = new StreamPort(stream, codec, this.#deps.origin, accountCall);
       const { shared } = this.#deps;
       port.call = new ServedCall(accountCall?.toContext(shared) ?? shared, method, request, port);
-      const sink = new AccountSink(port, port.call, accountCall, (receiver) =>
+      const sink = new DecodingSink(port, port.call, accountCall, (receiver) =>
         this.#longInputs.open(account, codec, receiver, method.prepare),
       );
       sink.start(hasInput ? payload : undefined);
@@ -260,7 +264,7 @@ export class RpcServer {
       const { shared, origin } = this.#deps;
       const port = new StreamPort(stream, codec, origin);
       port.call = new ServedCall(shared, method, request, port);
-      const sink = new AccountSink(
+      const sink = new DecodingSink(
         port,
         port.call,
         undefined,
@@ -288,13 +292,13 @@ export class RpcServer {
    * values refer by number. The empty response confirms them.
    */
   #acceptDefinitions(stream: Stream, payload: PayloadView): StreamSink {
-    if (this.#deps.values.define(stream.link, payload)) stream.nextAndComplete(emptyBytes, emptyBytes);
+    if (this.#deps.linkCodecs.define(stream.link, payload)) stream.nextAndComplete(emptyBytes, emptyBytes);
     else stream.fail(streamErrorCodes.invalid, emptyBytes);
     return ignoringSink;
   }
 
   #codecOf(link: Link): Codec {
-    return this.#deps.values.codecFor(link, this.#deps.codec);
+    return this.#deps.linkCodecs.codecFor(link, this.#deps.codec);
   }
 
   #routesOf(link: Link): RouteCache {
@@ -341,7 +345,7 @@ export class RpcServer {
   #findCached(cachedRoute: FoundRoute, kind: MethodKind, head: CallHead, isLocal = false): ServedMethod | ClusterError {
     const { method } = cachedRoute;
     const isCacheValid = method?.kind === kind && cachedRoute.revision === this.#revision;
-    const hasCapacity = !this.#refusing && this.#deps.shared.active.size < this.#limits.servedMax;
+    const hasCapacity = !this.#refusing && this.#deps.shared.activeCalls.size < this.#limits.servedMax;
     if (isCacheValid && hasCapacity && head.depth === 1) return method;
     const found =
       this.#findRefusal(cachedRoute.route, kind, head, isLocal) ??
@@ -356,7 +360,7 @@ export class RpcServer {
    * Finds the method for a foreign client. Such a client knows only this node, so methods of other nodes are forwarded,
    * if `forwardsClients` is true, or is unset and the account may call all services.
    */
-  #findForClient(request: ForeignCall, kind: MethodKind, mayCallAll = false): ServedMethod | ClusterError {
+  #findForForeignClient(request: ForeignCall, kind: MethodKind, mayCallAll = false): ServedMethod | ClusterError {
     const { route } = request;
     const refusal = this.#findRefusal(route, kind, request, false);
     if (refusal !== undefined) return refusal;
@@ -374,7 +378,7 @@ export class RpcServer {
     // One-way calls are served during a drain, because their caller would not learn of a rejection.
     const isRejectedByDrain = this.#isDraining && !isLocal && kind !== 'one-way' && !isSystemService(route.service);
     if (this.#refusing || isRejectedByDrain) return new ClusterError('not-executed', 'this node is stopping');
-    const excess = this.#deps.shared.active.size - this.#limits.servedMax;
+    const excess = this.#deps.shared.activeCalls.size - this.#limits.servedMax;
     // Calls that wait in the handler queue count towards `servedMax`, so a flood of them could block the built-in
     // services that carry replication. For those services, the queued calls are therefore not counted.
     if (excess >= 0 && (excess >= this.#handlerQueue.size || !isSystemService(route.service))) {
@@ -388,8 +392,9 @@ export class RpcServer {
 
   /** Finds a method among this node's registrations. An empty `instanceId` selects the first instance. */
   #findLocalMethod(route: Route): ServedMethod | ClusterError {
-    const ids = this.#services.get(route.service);
-    const registration = route.instanceId === '' ? firstOf(ids) : ids?.get(route.instanceId);
+    const registrationsById = this.#services.get(route.service);
+    const registration =
+      route.instanceId === '' ? firstOf(registrationsById) : registrationsById?.get(route.instanceId);
     if (registration === undefined) {
       // The caller's list of instances is out of date. It may try another node.
       return new ClusterError('not-executed', `${route.service} is not served here`);

@@ -54,27 +54,27 @@ export interface ResponsePort {
 export interface ServingContext {
   readonly clock: Clock;
   /** A clock that reuses one reading of the time for a burst of calls, which is cheaper. */
-  readonly turn: TurnClock;
+  readonly cachedClock: TurnClock;
   readonly scope: CallScope;
   readonly interceptors: readonly ServerInterceptor[];
   readonly deadlines: TimerWheel;
-  readonly active: LiveList<ServedCall>;
+  readonly activeCalls: LiveList<ServedCall>;
   /** Accounts the memory of handlers that outlive their call, and of the outgoing items of streams. */
-  readonly usage?: Pick<Usage, 'late' | 'holdItems'> | undefined;
+  readonly usage?: Pick<Usage, 'lateHandlers' | 'holdItems'> | undefined;
   /** Store of the responses for idempotency keys. While it is undefined, calls with a key are rejected. */
   responseStore?: ResponseStore;
   /** Number of items that the caller of a channel may send in advance. */
   readonly inputWindow: number;
   /** Counts items that a source discarded because the caller was too slow. */
-  dropped(count: number): void;
+  onItemsDropped(count: number): void;
   /** Called when a call has ended, so that a stopping node can wait for the last one. */
-  ended(): void;
+  onCallEnded(): void;
   /** Called with 1 when a handler of the program outlives its call, and with -1 when that handler ends. */
   countLate(change: 1 | -1): void;
   /** Reports the failure of a one-way call, of which the caller will not learn. */
   oneWayFailed(method: ServedMethod, error: unknown): void;
   /** Reports any other error that a handler threw, also after its call had ended. */
-  threw(method: ServedMethod, error: unknown): void;
+  onHandlerError(method: ServedMethod, error: unknown): void;
 }
 
 /**
@@ -86,7 +86,7 @@ export interface ServingContext {
  * Two lifecycles overlap:
  * - The call is optionally queued (`enqueue`, `startQueued`), then started, then ended (`#ended`): by its handler, the caller,
  *   its deadline, the loss of the link or the node's stop.
- * - The handler is entered (`#entered`), and later finished (`isHandled`). A *late* handler is one that still runs
+ * - The handler is entered (`#isHandlerEntered`), and later finished (`isHandled`). A *late* handler is one that still runs
  *   after its call has ended. Its memory is accounted, and it delays the node's stop.
  *
  * Invariants:
@@ -143,13 +143,13 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   /** The input before validation. Released when the call ends. */
   #unvalidatedInput: unknown;
   /** Ends the memory accounting of a handler for which no caller waits. */
-  #releaseLate: (() => void) | undefined;
+  #releaseLateMemory: (() => void) | undefined;
   /** True while `countLate` counts this handler, which delays the node's stop. */
   #isCountedAsLate = false;
   /** Charges the memory of outgoing items to the authenticated user or account that made the call, if there is one. */
   #itemMemory: HeldItems | undefined;
   #timing: Timing | undefined;
-  #entered = false;
+  #isHandlerEntered = false;
   #ended = false;
 
   constructor(shared: ServingContext, method: ServedMethod, head: CallHead, port: ResponsePort) {
@@ -158,7 +158,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#head = head;
     this.#port = port;
     const { remainingMs } = head;
-    this.deadlineAt = after(shared.turn.now(), remainingMs === 0 ? Number.POSITIVE_INFINITY : remainingMs);
+    this.deadlineAt = after(shared.cachedClock.now(), remainingMs === 0 ? Number.POSITIVE_INFINITY : remainingMs);
   }
 
   get service(): string {
@@ -221,7 +221,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
 
   /** True once the handler has been called. */
   get isEntered(): boolean {
-    return this.#entered;
+    return this.#isHandlerEntered;
   }
 
   /** Returns the reason why the handler may not start now, if any. */
@@ -233,11 +233,11 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     }
     if (this.idempotencyKey !== undefined && this.#shared.responseStore === undefined) return refuseKey();
     // Refuse new work while late handlers already hold too much memory.
-    const lateHandlers = this.#shared.usage?.late;
+    const lateHandlers = this.#shared.usage?.lateHandlers;
     if (lateHandlers?.isNearLimit !== true) return undefined;
     // A one-way caller never learns of a refusal, so the call would be lost silently. That is acceptable for an
     // external client, but not for a program in the cluster.
-    const isExempt = this.#method.kind === 'one-way' && this.#findLogin() === undefined;
+    const isExempt = this.#method.kind === 'one-way' && this.#findAuthenticatedCaller() === undefined;
     return isExempt ? undefined : lateHandlers.findRefusal(this.#toLateWork(input));
   }
 
@@ -263,12 +263,12 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    */
   startQueued(): void {
     if (this.#ended) return;
-    if (this.remainingMs() < this.#head.remainingMs * remainingShareMin) {
+    if (this.remainingMs() < this.#head.remainingMs * remainingFractionMin) {
       return this.refuse(
         new ClusterError('overloaded', `${this.service}.${this.method} has waited too long for CPU time`),
       );
     }
-    this.#shared.active.delete(this);
+    this.#shared.activeCalls.delete(this);
     this.isHandled = false;
     this.start(this.#unvalidatedInput);
   }
@@ -284,7 +284,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#method.served.add();
     const { kind, latency } = this.#method;
     if (kind === 'call' || kind === 'one-way') {
-      this.#timing = latency?.begin(this.#shared.clock, this.#shared.turn.last);
+      this.#timing = latency?.begin(this.#shared.clock, this.#shared.cachedClock.last);
     }
     switch (this.#method.kind) {
       case 'call':
@@ -295,7 +295,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
         // No caller waits, so the handler's memory is accounted from the start, as for a late handler. This applies
         // only to authenticated external callers, because the one-way calls of programs in the cluster are never
         // refused for memory.
-        if (this.#findLogin() !== undefined) this.#accountLateMemory();
+        if (this.#findAuthenticatedCaller() !== undefined) this.#accountLateMemory();
         void this.#serveOneWay(input);
         return;
       case 'stream':
@@ -350,12 +350,12 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   /** Ends the call with an error for the caller. */
   refuse(error: ClusterError): void {
     if (this.#ended) return;
-    this.#port.fail(error, this.#entered);
+    this.#port.fail(error, this.#isHandlerEntered);
     this.#end(error);
   }
 
   onDeadline(): void {
-    const { deadlines, turn } = this.#shared;
+    const { deadlines, cachedClock: turn } = this.#shared;
     const staleMs = turn.staleMs(this.deadlineAt - this.#head.remainingMs);
     if (staleMs > 0) {
       // The deadline was computed from a cached time, which was `staleMs` too early. Extend it, so that the call gets
@@ -384,22 +384,22 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#onHandled();
     const { kind, failed } = this.#method;
     // Report what the handler threw. A one-way call that is still open is reported below instead.
-    if (this.#entered && (kind !== 'one-way' || this.#ended)) this.#shared.threw(this.#method, error);
+    if (this.#isHandlerEntered && (kind !== 'one-way' || this.#ended)) this.#shared.onHandlerError(this.#method, error);
     if (this.#ended) return;
     failed.add();
     if (kind === 'one-way') this.#shared.oneWayFailed(this.#method, error);
-    const reason = ClusterError.from(error, this.#entered ? 'remote' : 'invalid-value');
+    const reason = ClusterError.from(error, this.#isHandlerEntered ? 'remote' : 'invalid-value');
     // Decide whether to tell the caller that the call may have run. If the handler only forwarded the call, the other
     // node's error says so. Otherwise it may have run, unless the handler of a request-response call denies that by
     // throwing `notExecuted`.
     const hasRun = this.#method.isForwarder === true ? mayHaveRun(reason) : kind !== 'call' || !isNotExecuted(error);
-    this.#port.fail(reason, this.#entered && hasRun);
+    this.#port.fail(reason, this.#isHandlerEntered && hasRun);
     // Abort the signal if a source is still being read, so that it can stop.
     this.#end(this.#pump === undefined ? undefined : reason);
   }
 
   dropped(count: number): void {
-    this.#shared.dropped(count);
+    this.#shared.onItemsDropped(count);
   }
 
   /**
@@ -410,7 +410,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     // Account the item's memory, because it may wait for credit. It is marked as finished immediately, but stays
     // charged until the next item, because its source retains it until then.
     this.#itemMemory?.add(value);
-    this.#itemMemory?.finish();
+    this.#itemMemory?.markProcessed();
     if (!mayWait) return output === undefined ? value : checkValueSync(output, value, 'output');
     if (output === undefined) return this.#encodeAhead(value);
     const checked = checkValue(output, value, 'output');
@@ -486,7 +486,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
   /** Registers a call that continues asynchronously: adds it to the active list and sets its deadline timer. */
   #activate(): void {
     if (this.#ended) return;
-    this.#shared.active.add(this);
+    this.#shared.activeCalls.add(this);
     if (this.deadlineAt !== Number.POSITIVE_INFINITY) this.#shared.deadlines.set(this, this.deadlineAt);
   }
 
@@ -537,7 +537,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
       return;
     }
     this.#hasPushSource = isPushing(source);
-    this.#itemMemory = this.#holdItems();
+    this.#itemMemory = this.#startItemAccounting();
     this.#pump = this.#inSourceContext(() => startPump(source, this));
     // The pump may have ended the call synchronously.
     if (this.#hasEnded()) this.#stopSources();
@@ -548,10 +548,10 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    * accounts its items itself, nor for a built-in service that sends to an edge (a connected cluster), whose items are
    * bytes or shared events.
    */
-  #holdItems(): HeldItems | undefined {
+  #startItemAccounting(): HeldItems | undefined {
     const { link } = this.#port;
     if (link === undefined || (link.peer.account !== undefined && isSystemService(this.service))) return undefined;
-    const owner = this.#findLogin();
+    const owner = this.#findAuthenticatedCaller();
     return owner === undefined ? undefined : this.#shared.usage?.holdItems({ owner, quotas: noQuotas });
   }
 
@@ -560,24 +560,24 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
    * accepted the request, or else the connected cluster that the call came from, which is the last name in the header
    * `via`. `undefined` for a call of a program in this cluster.
    */
-  #findLogin(): string | undefined {
+  #findAuthenticatedCaller(): string | undefined {
     const { headers } = this.#head;
     return this.#port.link?.peer.account ?? headers?.['scalebus-user'] ?? headers?.['via']?.split(' ').at(-1);
   }
 
   #toLateWork(input: unknown): LateWork {
-    const owner = this.#findLogin() ?? `${this.service}.${this.method}`;
+    const owner = this.#findAuthenticatedCaller() ?? `${this.service}.${this.method}`;
     return { owner, input, isBuiltIn: isSystemService(this.service) };
   }
 
   #accountLateMemory(): void {
     const held = [this.#head.headers, this.#input?.listHeld() ?? this.#unvalidatedInput];
-    this.#releaseLate ??= this.#shared.usage?.late?.add(this, this.#toLateWork(held));
+    this.#releaseLateMemory ??= this.#shared.usage?.lateHandlers?.add(this, this.#toLateWork(held));
   }
 
   #onHandled(): void {
     this.isHandled = true;
-    this.#releaseLate?.();
+    this.#releaseLateMemory?.();
     this.#setCountedAsLate(false);
   }
 
@@ -594,7 +594,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     this.#itemMemory = undefined;
     this.isHandled = true;
     this.#setCountedAsLate(false);
-    const release = this.#releaseLate;
+    const release = this.#releaseLateMemory;
     if (release !== undefined) void Promise.resolve(this.#pump?.closing).then(release, release);
   }
 
@@ -612,7 +612,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     if (this.#ended) throw new ClusterError('cancelled', 'the call ended before its handler ran');
     const handler = this.idempotencyKey === undefined ? this.#method.handler : this.#withResponseStore();
     const { interceptors, scope } = this.#shared;
-    this.#entered = true;
+    this.#isHandlerEntered = true;
     return scope.run(this, interceptors.length === 0 ? handler : intercepted(handler, interceptors), input);
   }
 
@@ -654,7 +654,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     }
     this.#unvalidatedInput = undefined;
     this.#shared.deadlines.cancel(this);
-    this.#shared.active.delete(this);
+    this.#shared.activeCalls.delete(this);
     // Fail the input of a channel, so that a handler never mistakes partial input for complete input. The exception is
     // a handler that returned a push source. It reads its input in a task that nobody awaits, where the error would be
     // an unhandled rejection, so its input ends normally.
@@ -662,7 +662,7 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     else this.#input?.fail(reason);
     if (this.#pump !== undefined || this.#responseSubscription !== undefined) this.#stopSources();
     if (reason !== undefined && this.#responseStoreLimit === undefined) this.#abortHandler(reason);
-    this.#shared.ended();
+    this.#shared.onCallEnded();
   }
 }
 
@@ -687,6 +687,6 @@ function isPending(value: unknown): boolean {
 }
 
 /** Minimum fraction of its timeout that a queued call must have left to be started. */
-const remainingShareMin = 0.1;
+const remainingFractionMin = 0.1;
 
 const noHeaders: Readonly<Record<string, string>> = Object.freeze({});

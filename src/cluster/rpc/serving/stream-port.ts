@@ -10,7 +10,7 @@ import { LinkCodec } from '../link-values.js';
 import { checkItemSize } from '../payload-size.js';
 import { decodeData, isRawValue } from '../raw-codec.js';
 import { readError, writeError } from '../remote-error.js';
-import { beyondCredit } from './account-sink.js';
+import { creditExceededError } from './account-sink.js';
 import type { AccountCall } from './link-accounts.js';
 import type { ResponsePort, ServedCall } from './served-call.js';
 
@@ -90,18 +90,18 @@ export class StreamPort implements ResponsePort, StreamSink {
     const stream = this.#stream;
     const codec = this.#codec;
     let data: Uint8Array;
-    let isLent = stream.nextLent !== undefined;
-    if (isLent && isRawValue(codec, value)) {
+    let sendsFromBorrowedBuffer = stream.nextLent !== undefined;
+    if (sendsFromBorrowedBuffer && isRawValue(codec, value)) {
       data = value;
-    } else if (isLent && codec instanceof LinkCodec && !(value instanceof EncodedValue)) {
-      data = codec.encodeLent(value);
-      isLent = data.length <= lentBytesMax;
+    } else if (sendsFromBorrowedBuffer && codec instanceof LinkCodec && !(value instanceof EncodedValue)) {
+      data = codec.encodeWithoutCopy(value);
+      sendsFromBorrowedBuffer = data.length <= lentBytesMax;
     } else {
       data = value instanceof EncodedValue ? value.data : codec.encode(value);
-      isLent = false;
+      sendsFromBorrowedBuffer = false;
     }
     checkItemSize(stream, what, data);
-    if (!isLent) return data;
+    if (!sendsFromBorrowedBuffer) return data;
     stream.nextLent?.(data);
     return undefined;
   }
@@ -126,7 +126,7 @@ export class StreamPort implements ResponsePort, StreamSink {
   onNext(payload: PayloadView): void {
     try {
       const value = this.read(payload);
-      if (this.call?.receive(value) === false) this.call.refuse(beyondCredit());
+      if (this.call?.receive(value) === false) this.call.refuse(creditExceededError());
       else this.#accountCall?.chargeValue(value);
     } catch (error) {
       this.call?.fail(ClusterError.from(error, 'invalid-value'));

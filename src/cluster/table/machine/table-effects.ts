@@ -19,11 +19,11 @@ export interface TableEffects {
   /** Another node's part changed. */
   changed(table: string, change: TableChange): void;
   /** A peer's acknowledged revision changed, or the peer is gone: check `TableMachine.isAcknowledged` again. */
-  heldMoved(): void;
+  acknowledgementsChanged(): void;
   /** There is something to send: call `pump` for every link at the end of the turn. May be called several times. */
-  wake(): void;
+  schedulePump(): void;
   /** The peer sent a malformed message: close the link. */
-  broken(link: number): void;
+  closeLink(link: number): void;
 }
 
 /** Counters of dropped and repaired messages. They only grow. */
@@ -54,10 +54,10 @@ export interface ReceivedDigest {
 }
 
 /**
- * Number of messages that may be sent now on each of a link's two channels: `rows` for this node's rows, and `answers`
+ * Number of messages that may be sent now on each of a link's two channels: `rows` for this node's rows, and `responses`
  * for its acknowledgements and pull requests.
  */
 export interface PumpCredit {
   readonly rows: number;
-  readonly answers: number;
+  readonly responses: number;
 }

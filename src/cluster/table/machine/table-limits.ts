@@ -20,7 +20,7 @@ export interface TableLimits {
   /** Max chunks sent on one link in one turn of the event loop. */
   readonly chunksPerTurnMax: number;
   /** How long a reader waits for rows before it requests them, once gossip has shown that its replica is behind. */
-  readonly patienceMs: number;
+  readonly pullDelayMs: number;
 }
 
 /** The limits in production. */
@@ -32,7 +32,7 @@ export const tableLimits: TableLimits = {
   logMax: 65_536,
   chunkBytes: 16_384,
   chunksPerTurnMax: 8,
-  patienceMs: 1500,
+  pullDelayMs: 1500,
 };
 
 /** Max tables of one node. Gossip carries at most as many digests. */
@@ -45,4 +45,4 @@ export const tableNameBytesMax = 32;
  * Max nodes whose newest epoch (the number of a node's run) is remembered, so that late messages cannot bring back the
  * rows of a removed node.
  */
-export const epochFloorsMax = 8192;
+export const latestEpochsMax = 8192;

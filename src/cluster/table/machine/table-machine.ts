@@ -9,7 +9,7 @@ import type { ReceivedDigest, PumpCredit, TableCounts, TableEffects, TablePeer }
 import { OwnPart } from './own-part.js';
 import { ReaderCursor } from './reader-cursor.js';
 import { Replica, type ReplicaListener, type ReplicaOutcome } from './replica.js';
-import { epochFloorsMax, tableNameBytesMax, tablesMax, type TableLimits } from './table-limits.js';
+import { latestEpochsMax, tableNameBytesMax, tablesMax, type TableLimits } from './table-limits.js';
 import { readHead, tableMessages, writeHead } from './table-wire.js';
 
 /**
@@ -24,7 +24,7 @@ import { readHead, tableMessages, writeHead } from './table-wire.js';
  * as many messages as its receiver has granted credit for.
  *
  * Gossip carries a digest (revision and hash) of each part. A reader pulls again if it stays behind the digest for
- * `patienceMs`, and requests a snapshot if the hashes differ at the same revision.
+ * `pullDelayMs`, and requests a snapshot if the hashes differ at the same revision.
  *
  * A part is identified by node name and epoch, a number that grows with each restart. Rows are ignored if their epoch
  * is older than the newest known one, or if the membership has removed the node.
@@ -34,7 +34,7 @@ export class TableMachine {
   readonly #tables = new Map<string, Table>();
   readonly #links = new Map<number, LinkState>();
   /** The newest known epoch of each node, by name. */
-  readonly #epochFloors = new BoundedMap<string, EpochFloor>(epochFloorsMax);
+  readonly #latestEpochs = new BoundedMap<string, LatestEpoch>(latestEpochsMax);
   readonly #writer = new ByteWriter(1024);
   readonly counts: TableCounts = { stale: 0, unknown: 0, gaps: 0, malformed: 0, repairs: 0, dropped: 0 };
 
@@ -49,20 +49,20 @@ export class TableMachine {
     if (this.#tables.size >= tablesMax) throw new ClusterError('too-large', `at most ${tablesMax} tables`);
     this.#tables.set(name, { part: new OwnPart(this.#limits), replicas: new Map() });
     for (const link of this.#links.values()) {
-      if (link.readable) this.#queueResponse(link, name, 'pull', out);
-      const earlyPull = link.early.get(name);
+      if (link.isPeerChannelOpen) this.#queueResponse(link, name, 'pull', out);
+      const earlyPull = link.pullsBeforeOpen.get(name);
       if (earlyPull !== undefined) this.#handlePull(link, name, earlyPull, out);
     }
   }
 
   /** Writes a row of this node. Throws `too-large`. */
   set(name: string, key: string, value: Uint8Array, out: TableEffects): void {
-    if (this.#table(name).part.set(key, value)) out.wake();
+    if (this.#table(name).part.set(key, value)) out.schedulePump();
   }
 
   /** Removes a row of this node. */
   remove(name: string, key: string, out: TableEffects): void {
-    if (this.#table(name).part.remove(key)) out.wake();
+    if (this.#table(name).part.remove(key)) out.schedulePump();
   }
 
   /** The revision and hash of this node's part. */
@@ -97,11 +97,11 @@ export class TableMachine {
       id,
       node,
       cursors: new Map(),
-      answers: new Map(),
-      early: new Map(),
-      gapAt: new Map(),
-      lags: new Map(),
-      readable: false,
+      pendingResponses: new Map(),
+      pullsBeforeOpen: new Map(),
+      repulledRevisions: new Map(),
+      behindSince: new Map(),
+      isPeerChannelOpen: false,
     });
   }
 
@@ -109,7 +109,7 @@ export class TableMachine {
   peerChannelOpened(id: number, out: TableEffects): void {
     const link = this.#links.get(id);
     if (link === undefined) return;
-    link.readable = true;
+    link.isPeerChannelOpen = true;
     for (const name of this.#tables.keys()) this.#queueResponse(link, name, 'pull', out);
   }
 
@@ -122,16 +122,16 @@ export class TableMachine {
       this.findReplica(name, link.node)?.abandonSnapshot();
       if (!isMember && this.#findLinkOf(link.node) === undefined) this.#dropReplica(name, link.node, out);
     }
-    out.heldMoved();
+    out.acknowledgementsChanged();
   }
 
   /** A member has joined, perhaps again. Replicas of its older epochs are dropped. */
-  memberSeen(node: NodeId, out: TableEffects): void {
-    const floor = this.#epochFloors.get(node.name);
-    if (floor?.epoch === node.epoch) this.#epochFloors.set(node.name, { epoch: node.epoch, removed: false });
+  memberJoined(node: NodeId, out: TableEffects): void {
+    const latest = this.#latestEpochs.get(node.name);
+    if (latest?.epoch === node.epoch) this.#latestEpochs.set(node.name, { epoch: node.epoch, removed: false });
     else this.#recordNewEpoch(node, out);
     const link = this.#findLinkOf(node);
-    if (link?.readable !== true) return;
+    if (link?.isPeerChannelOpen !== true) return;
     for (const name of this.#tables.keys()) {
       if (this.findReplica(name, node) === undefined) this.#queueResponse(link, name, 'pull', out);
     }
@@ -139,41 +139,41 @@ export class TableMachine {
 
   /** A member left or failed, so its replicas are dropped. Ignored if a newer epoch of the node is known. */
   memberGone(node: NodeId, out: TableEffects): void {
-    if ((this.#epochFloors.get(node.name)?.epoch ?? 0) > node.epoch) return;
-    this.#epochFloors.set(node.name, { epoch: node.epoch, removed: true });
+    if ((this.#latestEpochs.get(node.name)?.epoch ?? 0) > node.epoch) return;
+    this.#latestEpochs.set(node.name, { epoch: node.epoch, removed: true });
     for (const name of this.#tables.keys()) this.#dropReplica(name, node, out);
   }
 
   /** Handles a gossiped digest of another node's part, and requests rows if the local replica lags or differs. */
-  receiveDigest(from: ReceivedDigest, now: MonotonicMs, out: TableEffects): void {
-    const link = this.#findLinkOf(from.node);
-    if (link?.readable !== true || this.#isStale(from.node)) return;
-    const replica = this.findReplica(from.table, from.node);
+  receiveDigest(gossiped: ReceivedDigest, now: MonotonicMs, out: TableEffects): void {
+    const link = this.#findLinkOf(gossiped.node);
+    if (link?.isPeerChannelOpen !== true || this.#isStale(gossiped.node)) return;
+    const replica = this.findReplica(gossiped.table, gossiped.node);
     const replicaDigest = replica?.digest() ?? { revision: 0, hash: 0 };
-    if (replicaDigest.revision > from.digest.revision) return;
-    if (replicaDigest.revision === from.digest.revision) {
-      link.lags.delete(from.table);
+    if (replicaDigest.revision > gossiped.digest.revision) return;
+    if (replicaDigest.revision === gossiped.digest.revision) {
+      link.behindSince.delete(gossiped.table);
       // A replica that dropped rows over the limits can never match, so a snapshot would not help.
-      if (replicaDigest.hash === from.digest.hash || (replica?.dropped ?? 0) > 0) return;
+      if (replicaDigest.hash === gossiped.digest.hash || (replica?.dropped ?? 0) > 0) return;
       this.counts.repairs += 1;
-      this.#queueResponse(link, from.table, 'full', out);
+      this.#queueResponse(link, gossiped.table, 'full', out);
       return;
     }
-    const lag = link.lags.get(from.table);
+    const lag = link.behindSince.get(gossiped.table);
     if (lag === undefined || lag.revision !== replicaDigest.revision) {
-      link.lags.set(from.table, { revision: replicaDigest.revision, since: now });
-    } else if (now - lag.since >= this.#limits.patienceMs) {
+      link.behindSince.set(gossiped.table, { revision: replicaDigest.revision, since: now });
+    } else if (now - lag.since >= this.#limits.pullDelayMs) {
       this.counts.repairs += 1;
-      link.lags.delete(from.table);
-      this.#queueResponse(link, from.table, 'pull', out);
+      link.behindSince.delete(gossiped.table);
+      this.#queueResponse(link, gossiped.table, 'pull', out);
     }
   }
 
-  /** Sends as many messages as each channel has credit for. Call it after `wake`, and whenever there is new credit. */
+  /** Sends as many messages as each channel has credit for. Call it after `schedulePump`, and whenever there is new credit. */
   pump(id: number, credit: PumpCredit, out: TableEffects): void {
     const link = this.#links.get(id);
     if (link === undefined) return;
-    this.#pumpResponses(link, credit.answers, out);
+    this.#pumpResponses(link, credit.responses, out);
     let chunks = Math.min(credit.rows, this.#limits.chunksPerTurnMax);
     for (const cursor of link.cursors.values()) {
       while (chunks > 0 && cursor.hasMore) {
@@ -182,7 +182,7 @@ export class TableMachine {
         chunks -= 1;
       }
       // If the limit per turn stopped the loop, and not the credit, continue in the next turn.
-      if (cursor.hasMore && credit.rows > this.#limits.chunksPerTurnMax) out.wake();
+      if (cursor.hasMore && credit.rows > this.#limits.chunksPerTurnMax) out.schedulePump();
     }
   }
 
@@ -226,7 +226,7 @@ export class TableMachine {
     if (head.kind === tableMessages.pull) {
       this.#handlePull(link, head.table, { revision, full: reader.u8() === 1 }, out);
     } else if (head.kind === tableMessages.held) {
-      if (link.cursors.get(head.table)?.acknowledge(revision) === true) out.heldMoved();
+      if (link.cursors.get(head.table)?.acknowledge(revision) === true) out.acknowledgementsChanged();
     } else {
       this.counts.unknown += 1;
     }
@@ -235,20 +235,20 @@ export class TableMachine {
   #handlePull(link: LinkState, name: string, pull: Pull, out: TableEffects): void {
     const table = this.#tables.get(name);
     if (table === undefined) {
-      if (link.early.size < tablesMax) link.early.set(name, pull);
+      if (link.pullsBeforeOpen.size < tablesMax) link.pullsBeforeOpen.set(name, pull);
       return;
     }
     let cursor = link.cursors.get(name);
     if (cursor === undefined) link.cursors.set(name, (cursor = new ReaderCursor(name, table.part, this.#limits)));
     cursor.pull(pull.revision, pull.full);
-    out.heldMoved();
-    out.wake();
+    out.acknowledgementsChanged();
+    out.schedulePump();
   }
 
   #handleOutcome(link: LinkState, name: string, outcome: ReplicaOutcome, out: TableEffects): void {
     switch (outcome) {
       case 'applied':
-        link.gapAt.delete(name);
+        link.repulledRevisions.delete(name);
         this.#queueResponse(link, name, 'held', out);
         return;
       case 'gap': {
@@ -256,8 +256,8 @@ export class TableMachine {
         // must not each cause another pull.
         const revision = this.findReplica(name, link.node)?.revision ?? 0;
         this.counts.gaps += 1;
-        if (link.gapAt.get(name) === revision) return;
-        link.gapAt.set(name, revision);
+        if (link.repulledRevisions.get(name) === revision) return;
+        link.repulledRevisions.set(name, revision);
         this.#queueResponse(link, name, 'pull', out);
         return;
       }
@@ -268,19 +268,19 @@ export class TableMachine {
 
   /** Queues a response. At most one is pending for each table: `full` replaces `pull`, which replaces `held`. */
   #queueResponse(link: LinkState, name: string, response: ReaderResponse, out: TableEffects): void {
-    const waiting = link.answers.get(name);
+    const waiting = link.pendingResponses.get(name);
     if (waiting === undefined || responsePriority[response] > responsePriority[waiting]) {
-      link.answers.set(name, response);
+      link.pendingResponses.set(name, response);
     }
-    out.wake();
+    out.schedulePump();
   }
 
   #pumpResponses(link: LinkState, credit: number, out: TableEffects): void {
     let creditLeft = credit;
-    for (const [name, response] of link.answers) {
+    for (const [name, response] of link.pendingResponses) {
       if (creditLeft <= 0) return;
       creditLeft -= 1;
-      link.answers.delete(name);
+      link.pendingResponses.delete(name);
       writeHead(
         this.#writer,
         link.node.wireVersion,
@@ -304,18 +304,18 @@ export class TableMachine {
 
   #reportMalformed(link: LinkState, out: TableEffects): void {
     this.counts.malformed += 1;
-    out.broken(link.id);
+    out.closeLink(link.id);
   }
 
   #isStale(node: NodeId): boolean {
-    const floor = this.#epochFloors.get(node.name);
+    const floor = this.#latestEpochs.get(node.name);
     if (floor === undefined || node.epoch > floor.epoch) return false;
     return node.epoch < floor.epoch || floor.removed;
   }
 
   #recordNewEpoch(node: NodeId, out: TableEffects): void {
-    if (node.epoch <= (this.#epochFloors.get(node.name)?.epoch ?? 0)) return;
-    this.#epochFloors.set(node.name, { epoch: node.epoch, removed: false });
+    if (node.epoch <= (this.#latestEpochs.get(node.name)?.epoch ?? 0)) return;
+    this.#latestEpochs.set(node.name, { epoch: node.epoch, removed: false });
     for (const [name, table] of this.#tables) {
       const replica = table.replicas.get(node.name);
       if (replica !== undefined && replica.node.epoch < node.epoch) this.#dropReplica(name, replica.node, out);
@@ -352,7 +352,7 @@ interface Pull {
 }
 
 /** The newest known epoch of a name, and whether the membership removed it. Parts of older epochs are refused. */
-interface EpochFloor {
+interface LatestEpoch {
   readonly epoch: number;
   readonly removed: boolean;
 }
@@ -368,15 +368,15 @@ interface LinkState {
   /** The peer's position in this node's part of each table that it has pulled. */
   readonly cursors: Map<string, ReaderCursor>;
   /** The response that is waiting for credit, by table. */
-  readonly answers: Map<string, ReaderResponse>;
+  readonly pendingResponses: Map<string, ReaderResponse>;
   /** Pull requests for tables that are not open on this node yet. */
-  readonly early: Map<string, Pull>;
+  readonly pullsBeforeOpen: Map<string, Pull>;
   /** For each table, the revision from which this node has already pulled again after a gap. */
-  readonly gapAt: Map<string, number>;
+  readonly repulledRevisions: Map<string, number>;
   /** True once the peer has opened its channel, so that this node can pull its rows. */
-  readable: boolean;
+  isPeerChannelOpen: boolean;
   /** For each table whose replica is behind a gossiped digest: the replica's revision, and when that was first seen. */
-  readonly lags: Map<string, { readonly revision: number; readonly since: MonotonicMs }>;
+  readonly behindSince: Map<string, { readonly revision: number; readonly since: MonotonicMs }>;
 }
 
 function createReplicaListener(table: string, out: TableEffects): ReplicaListener {

@@ -20,7 +20,7 @@ export type { ConnectorState, ConnectorStateOwner } from '../connector-state.js'
 export { firstHost, requireOneHost } from '../connectors/clients.js';
 export { clickHouseToken } from '../connectors/http/clickhouse-token.js';
 export { toError, toRefusal } from '../connectors/http/http-refusals.js';
-export { groupBy, type Item, Outcome, type Refusal } from '../connectors/outcome.js';
+export { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../connectors/outcome.js';
 export { timescaleSql, toHypertableSql } from '../connectors/sql/postgresql-tables.js';
 export { serverToLogin } from '../connectors/sql/server-login.js';
 
@@ -40,7 +40,7 @@ export interface FeatureBridgePlan extends Omit<BridgeSource, 'name'> {
    * Follow-up work that the connector still has to do for messages that it has already confirmed. It is stored with the
    * position of the queue.
    */
-  readonly endState?: ConnectorState;
+  readonly connectorState?: ConnectorState;
 }
 
 /** A feature's bridge that runs on this node. */
@@ -70,13 +70,13 @@ export interface FeatureBridge {
 
 /** Validates a plan without opening anything. Rejects with `invalid-options`, which names the field. */
 export async function checkFeatureBridge(plan: FeatureBridgePlan, clock: Clock): Promise<void> {
-  await read(plan, clock);
+  await planToFile(plan, clock);
 }
 
 /** Starts a feature's bridge on this node. */
 export async function runFeatureBridge(host: FeatureHost, plan: FeatureBridgePlan): Promise<FeatureBridge> {
   const { name } = plan;
-  const file = await read(plan, host.parts.clock);
+  const file = await planToFile(plan, host.parts.clock);
   const bridges = await loadBridges(host);
   await bridges.run(file);
   return {
@@ -94,8 +94,8 @@ export async function runFeatureBridge(host: FeatureHost, plan: FeatureBridgePla
   };
 }
 
-async function read(
-  { name, connectors, keyOf, endState, ...source }: FeatureBridgePlan,
+async function planToFile(
+  { name, connectors, keyOf, connectorState: endState, ...source }: FeatureBridgePlan,
   clock: Clock,
 ): Promise<BridgeFile> {
   // `{}`: there are no user-defined functions. `true`: only the secrets that are set aside for bridges can be read.
@@ -109,7 +109,7 @@ async function read(
     ...file,
     name,
     forwards,
-    ...(endState && { endState }),
+    ...(endState && { connectorState: endState }),
     sending: { ...file.sending, isWaitingNormal: true },
   };
 }

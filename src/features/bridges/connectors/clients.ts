@@ -39,7 +39,7 @@ export function requireString(settings: BridgeSettings, name: string, todo: stri
 }
 
 /** The settings of the item in `forwards` that a message belongs to. */
-export function routeOf<Route>(routes: readonly Route[], { route }: BridgeMessage): Route {
+export function forwardOf<Route>(routes: readonly Route[], { route }: BridgeMessage): Route {
   const found = routes[route];
   if (found === undefined) throw new ClusterError('internal', `the bridge has no forward ${route}`);
   return found;

@@ -17,8 +17,8 @@ import type {
   ReceivedMessage,
 } from '../api/bridge.js';
 import { firstHost, headersOf, hostToString, requireOneHost, requireString } from './clients.js';
-import { Outcome, type Refusal } from './outcome.js';
-import { take } from '../file/fields.js';
+import { BatchOutcome, type Refusal } from './outcome.js';
+import { parseFields } from '../file/fields.js';
 import { jetstreamFields, jetstreamSubscriptionFields } from './options.js';
 
 interface Session {
@@ -27,17 +27,17 @@ interface Session {
   readonly connection: Nats.NatsConnection;
   readonly context: BridgeContext;
   /** Options for every call of the JetStream API. */
-  readonly api: { readonly domain?: string };
+  readonly apiOptions: { readonly domain?: string };
   readonly close: () => Promise<void>;
 }
 
 interface Setup extends Pick<Session, 'nats' | 'jetstream'> {
   readonly name: string;
-  readonly given: Resolved<typeof jetstreamFields>;
+  readonly options: Resolved<typeof jetstreamFields>;
 }
 
 /** One subscription of the bridge. `route` is its index in the bridge file. */
-interface Source {
+interface Subscription {
   readonly route: number;
   readonly subject: string;
   readonly stream: string | undefined;
@@ -64,23 +64,23 @@ const tooLargeCodes = new Set<unknown>([10_054, 10_097]);
 export const jetstreamConnector: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
-    const options = take(plan.settings, jetstreamFields);
+    const options = parseFields(plan.settings, jetstreamFields);
     const { start, domain } = options;
-    const sources = plan.subscriptions.map((item, route): Source => {
+    const subscriptions = plan.subscriptions.map((item, route): Subscription => {
       const subject = requireString(item, 'remoteTopic', 'give a subject, such as orders.>');
       const hash = createHash('sha256').update(`${plan.name} ${subject}`).digest('hex').slice(0, 8);
-      const { stream, consumer = `scalebus-${plan.name.replaceAll(/\W/g, '-')}-${hash}` } = take(
+      const { stream, consumer = `scalebus-${plan.name.replaceAll(/\W/g, '-')}-${hash}` } = parseFields(
         item,
         jetstreamSubscriptionFields,
       );
       return { route, subject, start: start === 'latest' ? 'new' : 'all', stream, consumer };
     });
-    if (new Set(sources.map(({ consumer }) => consumer)).size < sources.length) {
+    if (new Set(subscriptions.map(({ consumer }) => consumer)).size < subscriptions.length) {
       throw plan.settings.fault('subscription', 'give each item its own consumer');
     }
     const libraries = await loadPeer('nats', 'this bridge');
     const open = (server: BridgeServer, context: BridgeContext): Promise<Session> =>
-      openSession({ ...libraries, name: plan.name, given: options }, server, context);
+      openSession({ ...libraries, name: plan.name, options: options }, server, context);
     return {
       async connect(server, context) {
         const session = await open(server, context);
@@ -88,7 +88,7 @@ export const jetstreamConnector: BridgeEnd = {
           hasDeadlines: true,
           send: (batch) => publish(session, batch),
           async receive(deliver) {
-            for (const source of sources) await consume(session, source, deliver).catch(explainDomain(domain));
+            for (const source of subscriptions) await consume(session, source, deliver).catch(explainDomain(domain));
           },
           close: session.close,
         };
@@ -97,7 +97,7 @@ export const jetstreamConnector: BridgeEnd = {
       // streams to which it would publish, because a login that only publishes may not have permission for that.
       async test(server, context) {
         const session = await open(server, context);
-        for (const source of sources) await findConsumer(session, source).catch(explainDomain(domain));
+        for (const source of subscriptions) await findConsumer(session, source).catch(explainDomain(domain));
         await session.close();
         return undefined;
       },
@@ -106,7 +106,7 @@ export const jetstreamConnector: BridgeEnd = {
 };
 
 async function openSession(
-  { nats, jetstream, name, given }: Setup,
+  { nats, jetstream, name, options: given }: Setup,
   server: BridgeServer,
   context: BridgeContext,
 ): Promise<Session> {
@@ -142,7 +142,7 @@ async function openSession(
     jetstream,
     connection,
     context: { ...context, onLost },
-    api: domain === undefined ? {} : { domain },
+    apiOptions: domain === undefined ? {} : { domain },
     close: () => (connection.isClosed() ? close() : connection.flush().then(close)),
   };
 }
@@ -180,9 +180,9 @@ function waitForGreeting(server: BridgeServer, { cancel }: BridgeContext): Promi
 }
 
 async function publish(session: Session, batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
-  const { nats, jetstream, connection, context, api } = session;
+  const { nats, jetstream, connection, context, apiOptions: api } = session;
   const client = jetstream.jetstream(connection, { ...api, timeout: context.sendTimeoutMs });
-  const outcome = new Outcome(batch, context);
+  const outcome = new BatchOutcome(batch, context);
   const items = outcome.encode((message) => {
     const headers = nats.headers();
     // Skip `Nats-` headers, which are commands. One of them deletes the messages of the stream.
@@ -247,7 +247,10 @@ async function toRefusal(session: Session, error: unknown, subject: string): Pro
  * True if no stream stores the subject. A publish to such a subject normally fails immediately, but it times out if an
  * ordinary NATS subscriber listens there. This check distinguishes that from an unresponsive server.
  */
-async function hasNoStream({ jetstream, connection, context, api }: Session, subject: string): Promise<boolean> {
+async function hasNoStream(
+  { jetstream, connection, context, apiOptions: api }: Session,
+  subject: string,
+): Promise<boolean> {
   const manager = await jetstream.jetstreamManager(connection, {
     ...api,
     checkAPI: false,
@@ -281,25 +284,29 @@ function trackInProgress(
 
 /** Looks up the stream and the consumer, without creating them. Rejects if the stream does not exist. */
 async function findConsumer(
-  { jetstream, connection, api }: Session,
-  source: Source,
-): Promise<{ manager: JetStream.JetStreamManager; stream: string; known: JetStream.ConsumerInfo | undefined }> {
+  { jetstream, connection, apiOptions: api }: Session,
+  source: Subscription,
+): Promise<{
+  manager: JetStream.JetStreamManager;
+  stream: string;
+  existingConsumer: JetStream.ConsumerInfo | undefined;
+}> {
   const manager = await jetstream.jetstreamManager(connection, { ...api, checkAPI: false });
   const stream = source.stream ?? (await manager.streams.find(source.subject));
   const existingConsumer = await manager.consumers.info(stream, source.consumer).catch((error: unknown) => {
     if (readField(error, 'code') !== jetstream.JetStreamApiCodes.ConsumerNotFound) throw error;
     return undefined;
   });
-  return { manager, stream, known: existingConsumer };
+  return { manager, stream, existingConsumer: existingConsumer };
 }
 
 async function consume(
   session: Session,
-  source: Source,
+  source: Subscription,
   deliver: (batch: readonly ReceivedMessage[]) => Promise<void>,
 ): Promise<void> {
   const { context } = session;
-  const { manager, stream, known } = await findConsumer(session, source);
+  const { manager, stream, existingConsumer: known } = await findConsumer(session, source);
   const info =
     known ??
     (await manager.consumers.add(stream, {

@@ -12,14 +12,14 @@ import type { BridgeContext, BridgeFailure, BridgeMessage } from '../api/bridge.
 export type Refusal = Omit<BridgeFailure, 'index'>;
 
 /** A message in the form that the client library needs, with its index in the batch. */
-export interface Item<Data> {
+export interface EncodedMessage<Data> {
   readonly index: number;
   readonly message: BridgeMessage;
   readonly data: Data;
 }
 
 /** Sends items as one request. Resolves with the reason if the server rejects the request because of its content. */
-export type Attempt<Data> = (items: readonly Item<Data>[]) => Promise<Refusal | undefined>;
+export type SendRequest<Data> = (items: readonly EncodedMessage<Data>[]) => Promise<Refusal | undefined>;
 
 /**
  * Collects the messages of one batch that the server did not accept. The connector of a bridge, which speaks the
@@ -29,7 +29,7 @@ export type Attempt<Data> = (items: readonly Item<Data>[]) => Promise<Refusal | 
  * A *lane* is a sequence of messages whose order must be preserved. They have the same topic, the same key, and the
  * same `route`, which is the index of the item of the bridge's `forwards` that has selected them.
  */
-export class Outcome {
+export class BatchOutcome {
   readonly #batch: readonly BridgeMessage[];
   readonly #refusals = new Map<number, Refusal>();
   /** Lanes in which a message has failed with `unclear` or `wait`. Their later messages are not sent. */
@@ -52,8 +52,8 @@ export class Outcome {
   }
 
   /** Converts each message. If a conversion throws, only that message is rejected. */
-  encode<Data>(convert: (message: BridgeMessage) => Data): Item<Data>[] {
-    const items: Item<Data>[] = [];
+  encode<Data>(convert: (message: BridgeMessage) => Data): EncodedMessage<Data>[] {
+    const items: EncodedMessage<Data>[] = [];
     for (const [index, message] of this.#batch.entries()) {
       try {
         items.push({ index, message, data: convert(message) });
@@ -65,8 +65,8 @@ export class Outcome {
   }
 
   /** Like `encode`, for a conversion that pauses within a large message. */
-  async encodeInSlices<Data>(convert: (message: BridgeMessage) => Sliced<Data>): Promise<Item<Data>[]> {
-    const items: Item<Data>[] = [];
+  async encodeInSlices<Data>(convert: (message: BridgeMessage) => Sliced<Data>): Promise<EncodedMessage<Data>[]> {
+    const items: EncodedMessage<Data>[] = [];
     for (const [index, message] of this.#batch.entries()) {
       try {
         const data = finishSoon(this.#clock, convert(message));
@@ -78,7 +78,7 @@ export class Outcome {
     return items;
   }
 
-  fail(items: readonly Item<unknown>[], refusal: Refusal): void {
+  fail(items: readonly EncodedMessage<unknown>[], refusal: Refusal): void {
     for (const { index, message } of items) {
       this.#refusals.set(index, refusal);
       if (refusal.kind === 'unclear' || refusal.kind === 'wait') this.#blockedLanes.set(laneOf(message), refusal);
@@ -89,7 +89,7 @@ export class Outcome {
    * True if an earlier message of the item's lane will be retried, so this one must not be sent now. `failures` reports
    * it as failed too.
    */
-  isBlocked({ message }: Item<unknown>): boolean {
+  isBlocked({ message }: EncodedMessage<unknown>): boolean {
     return this.#blockedLanes.size > 0 && this.#blockedLanes.has(laneOf(message));
   }
 
@@ -97,7 +97,11 @@ export class Outcome {
    * Sends items. If the server rejects them together, sends the halves in order, until the bad ones are found.
    * `isRepeated` means that the items were sent before, and counts them as repeated.
    */
-  async send<Data>(all: readonly Item<Data>[], attempt: Attempt<Data>, isRepeated = false): Promise<void> {
+  async send<Data>(
+    all: readonly EncodedMessage<Data>[],
+    attempt: SendRequest<Data>,
+    isRepeated = false,
+  ): Promise<void> {
     const items = this.#blockedLanes.size === 0 ? all : all.filter((item) => !this.isBlocked(item));
     if (items.length === 0) return;
     // A batch that needs many requests would miss the send timeout on every retry. So once some messages have a result
@@ -109,11 +113,15 @@ export class Outcome {
     if (isRepeated) this.#onRepeated?.(items.length);
     const refusal = await attempt(items);
     if (refusal === undefined) this.#hasStored = true;
-    else await this.split(items, refusal, attempt);
+    else await this.bisect(items, refusal, attempt);
   }
 
   /** Bisects items that the server has already rejected together. */
-  async split<Data>(items: readonly Item<Data>[], refusal: Refusal, attempt: Attempt<Data>): Promise<void> {
+  async bisect<Data>(
+    items: readonly EncodedMessage<Data>[],
+    refusal: Refusal,
+    attempt: SendRequest<Data>,
+  ): Promise<void> {
     if (items.length === 1 || isRetryable(refusal)) {
       this.fail(items, refusal);
       return;

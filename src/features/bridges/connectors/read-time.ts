@@ -19,7 +19,7 @@ const isoTimePattern =
 /**
  * Matches `yyyyMMddHHmmss`, optionally with milliseconds. As an epoch timestamp, such a number would be after the year 2500.
  */
-const timeDigits = /^((?:19|20|21)\d{6})(\d{6})(?:(\d{3})|\.(\d+))?$/;
+const compactDateTimePattern = /^((?:19|20|21)\d{6})(\d{6})(?:(\d{3})|\.(\d+))?$/;
 
 /**
  * Reads a date, an ISO 8601 string, or an epoch timestamp in any unit from seconds to nanoseconds. A time without a
@@ -40,29 +40,29 @@ function findTime(value: unknown): ExactTime | undefined {
     return /^\d{1,20}(?:\.\d{1,20})?$/.test(value) ? parseDigits(value) : parseIsoTime(value);
   }
   if (!isTimeValue(value)) return undefined;
-  const count = Number(value);
+  const timestamp = Number(value);
   // The unit of a number is normally inferred from its size, which only works for recent times. An older time, such as
   // a date of birth, is read as milliseconds if it is before 1970 (negative) or between 1973 and 2001 (1e11 to 1e12).
   // The numbers from 0 to 1e11 are not, because they are either seconds or come from a clock that was never set.
-  const isEarlyMs = count < 0 || (count >= 1e11 && count < 1e12);
-  if (typeof value === 'object' || isEarlyMs) return { ms: Math.floor(count), ns: 0 };
-  return typeof value === 'bigint' ? parseDigits(String(value)) : findNumber(count);
+  const isEarlyMs = timestamp < 0 || (timestamp >= 1e11 && timestamp < 1e12);
+  if (typeof value === 'object' || isEarlyMs) return { ms: Math.floor(timestamp), ns: 0 };
+  return typeof value === 'bigint' ? parseDigits(String(value)) : parseEpochNumber(timestamp);
 }
 
-function findNumber(count: number): ExactTime | undefined {
+function parseEpochNumber(timestamp: number): ExactTime | undefined {
   // Fast path: most times are recent whole milliseconds.
-  if (Number.isInteger(count) && count >= 1e12 && count < 1e13) return { ms: count, ns: 0 };
-  if (findEpochMs(count) === undefined) return undefined;
+  if (Number.isInteger(timestamp) && timestamp >= 1e12 && timestamp < 1e13) return { ms: timestamp, ns: 0 };
+  if (findEpochMs(timestamp) === undefined) return undefined;
   // This is nanoseconds. A double cannot hold all of their digits, and may be slightly too small, which would give the
   // previous microsecond. So round to the nearest microsecond.
-  if (count >= 1e18) return parseDigits(String(((BigInt(count) + 500n) / 1000n) * 1000n));
+  if (timestamp >= 1e18) return parseDigits(String(((BigInt(timestamp) + 500n) / 1000n) * 1000n));
   // Keep microseconds: six decimals for seconds (below 1e11), and three for milliseconds (below 1e14).
-  return parseDigits(count.toFixed(count < 1e11 ? 6 : count < 1e14 ? 3 : 0));
+  return parseDigits(timestamp.toFixed(timestamp < 1e11 ? 6 : timestamp < 1e14 ? 3 : 0));
 }
 
 /** Parses a decimal number that is either a compact date and time, or an epoch timestamp in any unit. */
 function parseDigits(text: string): ExactTime | undefined {
-  const [, day, clock, ms, part = '0'] = timeDigits.exec(text) ?? [];
+  const [, day, clock, ms, part = '0'] = compactDateTimePattern.exec(text) ?? [];
   if (day !== undefined) return parseIsoTime(`${day}T${clock}.${ms ?? part}`);
   if (findEpochMs(Number(text)) === undefined) return undefined;
   const [whole = '', fraction = ''] = text.split('.');

@@ -14,9 +14,9 @@ import type {
   BridgeServer,
   ReceivedMessage,
 } from '../api/bridge.js';
-import { firstHost, headersOf, requireOneHost, requireString, routeOf, toBuffer } from './clients.js';
-import { Outcome } from './outcome.js';
-import { take } from '../file/fields.js';
+import { firstHost, headersOf, requireOneHost, requireString, forwardOf, toBuffer } from './clients.js';
+import { BatchOutcome } from './outcome.js';
+import { parseFields } from '../file/fields.js';
 import { redisFields, redisForwardFields, redisRouteFields } from './options.js';
 
 interface RedisSettings {
@@ -61,15 +61,15 @@ function readSettings(plan: BridgePlan): RedisSettings {
   if (!urls.every((url) => /:\/\/[^/?]+(?:\/\d*)?$/.test(url))) {
     throw settings.fault('server', 'give only the number of the database after the host, as in redis://cache/0');
   }
-  const { group = `scalebus-${name}`, start } = take(settings, redisFields);
+  const { group = `scalebus-${name}`, start } = parseFields(settings, redisFields);
   return {
     group,
     start: start === 'latest' ? '$' : '0',
     forwards: forwards
-      .map((item) => take(item, redisForwardFields))
+      .map((item) => parseFields(item, redisForwardFields))
       .map(({ mode, maxLength }) => ({ isChannel: mode === 'channel', lengthMax: maxLength })),
     subscriptions: subscriptions.map((item) => ({
-      isChannel: take(item, redisRouteFields).mode === 'channel',
+      isChannel: parseFields(item, redisRouteFields).mode === 'channel',
       name: requireString(item, 'remoteTopic', 'give the key of a stream, or a pattern of channels'),
     })),
   };
@@ -150,7 +150,7 @@ class RedisLink {
   }
 
   async #send(client: Client, batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
-    const outcome = new Outcome(batch, this.#context);
+    const outcome = new BatchOutcome(batch, this.#context);
     const sent = outcome
       .encode((message) => this.#toCommand(message))
       .map(async (item) => {
@@ -169,7 +169,7 @@ class RedisLink {
   }
 
   #toCommand(message: BridgeMessage): (string | Buffer)[] {
-    const { isChannel, lengthMax } = routeOf(this.#settings.forwards, message);
+    const { isChannel, lengthMax } = forwardOf(this.#settings.forwards, message);
     const payload = toBuffer(message.payload);
     if (isChannel) return ['PUBLISH', message.topic, payload];
     const fields = new Map<string, string | Buffer>(headersOf(message, this.#context))

@@ -11,7 +11,7 @@ import {
   type ReadOptions,
   type Resolved,
   type Shape,
-  unitNameOf,
+  findShortName,
 } from '../../../config/field.js';
 import { boolean, choice, count, duration, fields } from '../../../config/kinds.js';
 import { findField, read } from '../../../config/read.js';
@@ -46,9 +46,9 @@ export interface FileReading extends FieldTools {
  * Parses the fields that a schema declares. It is for the built-in connectors, because custom ones only have the
  * methods of `BridgeSettings`.
  */
-export function take<G extends Group>(settings: BridgeSettings, group: G): Resolved<G> {
+export function parseFields<G extends Group>(settings: BridgeSettings, schema: G): Resolved<G> {
   assert(settings instanceof Fields, 'a built-in end gets the fields of a file');
-  return settings.take(group);
+  return settings.parseGroup(schema);
 }
 
 /**
@@ -69,26 +69,26 @@ export class Fields implements BridgeSettings {
   readonly #readKeys = new Set<string>();
   readonly #groups = new Map<string, Fields>();
 
-  /** `typed` holds the same fields as raw source strings, so that the password `0123` is not read as the number 123. */
-  constructor(path: FieldPath, values: unknown, typed: unknown, file: FileReading) {
+  /** `sourceStrings` holds the same fields as raw source strings, so that the password `0123` is not read as the number 123. */
+  constructor(path: FieldPath, values: unknown, sourceStrings: unknown, file: FileReading) {
     if (!isRecord(values)) throw secretOptionError(pathToText(path) || 'the bridge', 'give fields with names', values);
     this.#path = path;
     this.#values = values;
-    this.#sourceStrings = typed;
+    this.#sourceStrings = sourceStrings;
     this.#file = file;
   }
 
   /** Parses the fields that the schema declares, and marks them as read. Other fields are left for later calls. */
-  take<G extends Group>(group: G): Resolved<G> {
+  parseGroup<G extends Group>(schema: G): Resolved<G> {
     const { language, secrets } = this.#file;
-    const options = { ...this.#file.options, typed: this.#sourceStrings, path: this.#path, allowsEmpty: true };
+    const options = { ...this.#file.options, asWritten: this.#sourceStrings, path: this.#path, allowsEmpty: true };
     const declaredEntries = Object.entries(this.#values).filter(
-      ([key]) => findField(group.shape, key, options) !== undefined,
+      ([key]) => findField(schema.shape, key, options) !== undefined,
     );
     for (const [key] of declaredEntries) this.#readKeys.add(key);
-    for (const [name, field] of Object.entries(group.shape)) {
+    for (const [name, field] of Object.entries(schema.shape)) {
       // A deprecated field (`isOld`) is still accepted, but not suggested.
-      if (field.traits.isOld !== true) this.#knownNames.add(unitNameOf(group.shape, name, field) ?? name);
+      if (field.traits.isOld !== true) this.#knownNames.add(findShortName(schema.shape, name, field) ?? name);
     }
     const { captures } = this;
     // The parsers of expression and secret fields only receive `options`, and look up their tools by that object.
@@ -99,7 +99,7 @@ export class Fields implements BridgeSettings {
       },
     });
     try {
-      return read(group, Object.fromEntries(declaredEntries), options);
+      return read(schema, Object.fromEntries(declaredEntries), options);
     } catch (error) {
       const errors = readField(error, 'details');
       throw Array.isArray(errors) ? this.#createError(withoutCode(errorText(error)), errors) : error;
@@ -107,7 +107,7 @@ export class Fields implements BridgeSettings {
   }
 
   /** Parses a single field of a schema, and marks it as read. */
-  takeOne<S extends Shape, Name extends keyof S & string>(
+  parseField<S extends Shape, Name extends keyof S & string>(
     { shape }: Group<S>,
     name: Name,
   ): Resolved<S[Name]> | undefined {
@@ -119,7 +119,7 @@ export class Fields implements BridgeSettings {
   }
 
   /** Returns each field as a normalized name and a JSON value, sorted by name. Does not mark the fields as read. */
-  describe(): readonly (readonly [name: string, text: string])[] {
+  toSortedEntries(): readonly (readonly [name: string, text: string])[] {
     return Object.entries(this.#values)
       .filter(([, value]) => value !== undefined && value !== null)
       .map(([name, value]) => [name.toLowerCase().replaceAll(/[_-]/g, ''), toJson(value)] as const)
@@ -174,10 +174,10 @@ export class Fields implements BridgeSettings {
   groups(name: string, shorthandField?: string): readonly Fields[] {
     const key = this.#markAsRead(name);
     const items = readField(this.#values, key) ?? [];
-    const typed = [readField(this.#sourceStrings, key)].flat();
+    const sourceStrings = [readField(this.#sourceStrings, key)].flat();
     return [items].flat().map((item: unknown, index) => {
       const values = shorthandField !== undefined && typeof item === 'string' ? { [shorthandField]: item } : item;
-      return this.#openGroup(Array.isArray(items) ? [key, index] : [key], values, typed[index]);
+      return this.#openGroup(Array.isArray(items) ? [key, index] : [key], values, sourceStrings[index]);
     });
   }
 
@@ -207,7 +207,7 @@ export class Fields implements BridgeSettings {
     const values = Object.hasOwn(this.#values, key) ? { [key]: this.#values[key] } : {};
     const singleField = new Fields(this.#path, values, this.#sourceStrings, this.#file);
     singleField.captures = this.captures;
-    return readField(singleField.take(fields({ [key]: field })), key);
+    return readField(singleField.parseGroup(fields({ [key]: field })), key);
   }
 
   #markAsRead(name: string): string {
@@ -221,11 +221,12 @@ export class Fields implements BridgeSettings {
     return findSpelling(name, this.names()) ?? name;
   }
 
-  #openGroup(steps: FieldPath, values: unknown, typed: unknown): Fields {
+  #openGroup(relativePath: FieldPath, values: unknown, sourceStrings: unknown): Fields {
     const group =
-      this.#groups.get(pathToText(steps)) ?? new Fields([...this.#path, ...steps], values, typed, this.#file);
-    if (!this.#groups.has(pathToText(steps))) group.captures = this.captures;
-    this.#groups.set(pathToText(steps), group);
+      this.#groups.get(pathToText(relativePath)) ??
+      new Fields([...this.#path, ...relativePath], values, sourceStrings, this.#file);
+    if (!this.#groups.has(pathToText(relativePath))) group.captures = this.captures;
+    this.#groups.set(pathToText(relativePath), group);
     return group;
   }
 

@@ -54,14 +54,14 @@ export interface BridgeFile extends BridgeRules {
    * Identifies the remote broker for loop detection: MQTT bridges with the same first server have the same value.
    * Undefined for other connectors, where one topic can have several meanings, for example through tags.
    */
-  readonly place: string | undefined;
+  readonly serverId: string | undefined;
   readonly tlsSchemes: readonly string[];
   readonly forwards: readonly Forward[];
   readonly subscriptions: readonly Route[];
   readonly connector: BridgeConnector;
   readonly secrets: SecretRedactor;
   /** Connector state that is stored with the queue. Only set for a bridge that a feature runs internally. */
-  readonly endState?: ConnectorState;
+  readonly connectorState?: ConnectorState;
 }
 
 /** The unparsed definition of a bridge. */
@@ -110,9 +110,9 @@ export async function readBridge(
   if (forwards.length + subscriptions.length === 0) {
     throw top.fault('forwards', 'give at least one forward or subscription');
   }
-  const place = type === 'mqtt' ? servers[0].place : undefined;
+  const serverId = type === 'mqtt' ? servers[0].serverId : undefined;
   const { tlsSchemes } = entry;
-  return { ...rules, name, type, servers, place, tlsSchemes, forwards, subscriptions, connector, secrets };
+  return { ...rules, name, type, servers, serverId, tlsSchemes, forwards, subscriptions, connector, secrets };
 }
 
 function chooseConnector(
@@ -143,7 +143,7 @@ function readRules(top: Fields): BridgeRules {
     queue,
     whenSplit,
     ...rules
-  } = top.take(deliveryFields);
+  } = top.parseGroup(deliveryFields);
   // Queue options that the file omits get the same defaults as for any stream. `whenSplit: one` makes the queue
   // `strict`: only one side of a network partition sends from it, which needs two replicas (`copies`).
   const strict = whenSplit === undefined ? undefined : whenSplit === 'one';

@@ -14,7 +14,7 @@ import { isUtf8 } from '../../../io/mqtt/machine/read-fields.js';
 import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.js';
 import { ClusterError, errorText, withoutCode } from '../../../base/errors.js';
 import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.js';
-import { type RouteStrings, stringsToTraits } from '../machine/route-traits.js';
+import { type RouteStrings, hashRouteStrings } from '../machine/route-traits.js';
 import type { Expression, EventFunction } from './field-kinds.js';
 import type { Fields } from './fields.js';
 import { fields as declare } from '../../../config/kinds.js';
@@ -61,31 +61,31 @@ function groupFields(remote: readonly string[], local: readonly string[]): Field
 
 function computeFingerprint(fields: Fields, groups: FieldGroups): string {
   const sources = { remote: '', local: '', where: '', rest: '' };
-  for (const [name, text] of fields.describe()) sources[groups.get(name) ?? 'rest'] += `${name}=${text};`;
-  return stringsToTraits(sources);
+  for (const [name, text] of fields.toSortedEntries()) sources[groups.get(name) ?? 'rest'] += `${name}=${text};`;
+  return hashRouteStrings(sources);
 }
 
 /** Parses an item of `forwards`. */
 export function readForward(fields: Fields, type: string): Forward {
-  const filter = fields.takeOne(forwardFields, 'localTopic');
-  const from = filter === undefined ? (fields.takeOne(forwardFields, 'from') ?? []) : [filterToPattern(filter)];
+  const filter = fields.parseField(forwardFields, 'localTopic');
+  const from = filter === undefined ? (fields.parseField(forwardFields, 'from') ?? []) : [filterToPattern(filter)];
   const patterns = withFieldError(fields, 'from', () => from.flatMap((text) => parsePattern(text)));
   const [names = [], ...others] = patterns.map(({ captures }) => captures.map(({ name }) => name));
   // Expressions may only use the names that every pattern captures.
   fields.captures = [...names.filter((name) => others.every((other) => other.includes(name))), 'messageId'];
   const defaultTopic: EventFunction<string> = ({ topic }) =>
     (type === 'mqtt' || filter !== undefined ? findMqttTopic(topic) : undefined) ?? topic.slice(1);
-  const sources = `${fields.text('key') ?? ''} ${fields.text('remoteTopic') ?? ''}`;
+  const keyAndTopicSource = `${fields.text('key') ?? ''} ${fields.text('remoteTopic') ?? ''}`;
   return {
     ...readValueFields(fields, false),
     patterns,
     topic: readTopic(fields, 'remoteTopic', filter, defaultTopic),
-    key: fields.takeOne(forwardFields, 'key'),
-    headers: Object.entries(fields.takeOne(forwardFields, 'headers') ?? {}),
+    key: fields.parseField(forwardFields, 'key'),
+    headers: Object.entries(fields.parseField(forwardFields, 'headers') ?? {}),
     // A conservative test of the source text: any other variable, or any function call, may depend on more than the
     // topic.
-    isFixedByTopic: !/\b(?:value|headers|source|nowMs|messageId)\b|\(/.test(sources),
-    isWhereTimeDependent: fields.describe().some(([name, text]) => name === 'where' && /\bnowMs\b/.test(text)),
+    isFixedByTopic: !/\b(?:value|headers|source|nowMs|messageId)\b|\(/.test(keyAndTopicSource),
+    isWhereTimeDependent: fields.toSortedEntries().some(([name, text]) => name === 'where' && /\bnowMs\b/.test(text)),
     traits: computeFingerprint(fields, forwardGroups),
   };
 }
@@ -95,13 +95,13 @@ const remoteFilter = declare({ remoteTopic: mqttFilter });
 /** Parses an item of `subscription`. Its expressions see the remote topic as `topic`. */
 export function readSubscription(fields: Fields, type: string): Route {
   fields.captures = ['key', 'messageId'];
-  const to = fields.takeOne(subscriptionFields, 'to');
+  const to = fields.parseField(subscriptionFields, 'to');
   const traits = computeFingerprint(fields, subscriptionGroups);
   if (to !== undefined) return { ...readValueFields(fields, true), topic: to, traits };
   // Without `to`, the bus topic is `/mqtt/<localTopic>` if that field is set, and otherwise `/<type>/<remote topic>`.
   // Under `/mqtt`, payloads stay bytes by default, as those of MQTT clients do.
-  const root = fields.takeOne(subscriptionFields, 'localTopic') === undefined ? type : 'mqtt';
-  const filter = type === 'mqtt' ? fields.take(remoteFilter).remoteTopic : undefined;
+  const root = fields.parseField(subscriptionFields, 'localTopic') === undefined ? type : 'mqtt';
+  const filter = type === 'mqtt' ? fields.parseGroup(remoteFilter).remoteTopic : undefined;
   const path = readTopic(fields, 'localTopic', filter, ({ topic }) => topic);
   return {
     ...readValueFields(fields, root !== 'mqtt'),
@@ -115,7 +115,7 @@ export function readSubscription(fields: Fields, type: string): Route {
  * `needsDecodedValue` is set.
  */
 function readValueFields(fields: Fields, needsDecodedValue: boolean): Omit<Route, 'topic' | 'traits'> {
-  const { where, value, decode } = fields.take(valueFields);
+  const { where, value, decode } = fields.parseGroup(valueFields);
   const defaultDecoder = needsDecodedValue || where !== undefined || value !== undefined ? 'auto' : 'bytes';
   return { where, value, decode: decoders[decode ?? defaultDecoder] };
 }
@@ -162,7 +162,7 @@ function readTopic(
   defaultTopic: EventFunction<string>,
 ): EventFunction<string> {
   const text = fields.text(name) ?? '';
-  const { prefix = '', suffix = '' } = fields.take(affixFields);
+  const { prefix = '', suffix = '' } = fields.parseGroup(affixFields);
   const remap = /(?:^|\/)[+#](?:\/|$)/.test(text)
     ? withFieldError(fields, name, () => createRemap(filter ?? '#', text))
     : undefined;

@@ -14,7 +14,7 @@ export interface ServerEntry extends Pick<BridgeServer, 'url' | 'scheme'> {
    * Identifies the server by its hosts, path and user, as written in the file. The user is included because another
    * user may see different topics under the same names.
    */
-  readonly place: string;
+  readonly serverId: string;
   /** Resolves the current secrets and certificates, and returns the complete connection settings. */
   open(isTlsScheme: boolean): Promise<BridgeServer>;
   /** Reads only the TLS settings and certificates. */
@@ -36,8 +36,8 @@ export function readServers(top: Fields, secrets: SecretRedactor): readonly [Ser
     hybridServers = [],
     hybridBridging = true,
     ...common
-  } = top.take(serverFields);
-  const sourceTexts = new Map(top.describe());
+  } = top.parseGroup(serverFields);
+  const sourceTexts = new Map(top.toSortedEntries());
   const toEntry = (item: (typeof server)[number]): ServerEntry => {
     const [address, serverLogin]: [ServerAddress, Login] = 'server' in item ? [item.server, item] : [item, {}];
     // The user may be a secret that is only read on connect, so its source text in the file identifies it.
@@ -47,7 +47,7 @@ export function readServers(top: Fields, secrets: SecretRedactor): readonly [Ser
         : sourceTexts.get('server');
     return {
       ...toServer(address, serverLogin, common, secrets),
-      place: JSON.stringify([address.hosts, address.path, user]),
+      serverId: JSON.stringify([address.hosts, address.path, user]),
     };
   };
   const [first, ...others] = [...server, ...backupServer].map(toEntry);
@@ -63,7 +63,7 @@ function toServer(
   serverLogin: Login,
   defaultLogin: Login,
   secrets: SecretRedactor,
-): Omit<ServerEntry, 'place'> {
+): Omit<ServerEntry, 'serverId'> {
   const { scheme } = address;
   const url = address.url.replaceAll(new RegExp(`${variableDelimiter}(\\w+)${variableDelimiter}`, 'g'), '$${$1}');
   const fill = (text: string): SecretReader => fillVariables(text, secrets);

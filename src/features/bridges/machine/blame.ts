@@ -51,7 +51,7 @@ export interface BlameItem {
 export type Verdict = 'message' | 'likely' | 'open' | 'server';
 
 /** Delivery statistics of one forward, kept from its first failure on. */
-interface RouteRecord {
+interface ForwardStats {
   /** Number of delivered messages. */
   deliveredCount: number;
   lastDeliveryMs: number;
@@ -94,36 +94,36 @@ const recentDeliveryMs = 5000;
  * every delivery, and each failure that it has narrowed down to one message.
  */
 export class Blame {
-  readonly #routes = new Map<number | undefined, RouteRecord>();
+  readonly #statsByForward = new Map<number | undefined, ForwardStats>();
 
   /** The server's error for a forward that currently delivers nothing, if there is one. */
   get trouble(): string | undefined {
-    return [...this.#routes.values()].find(({ serverError }) => serverError !== undefined)?.serverError;
+    return [...this.#statsByForward.values()].find(({ serverError }) => serverError !== undefined)?.serverError;
   }
 
   /** Records a delivery. Returns true if the forward was failing until now, so that its suspects should be retried. */
   delivered(nowMs: number, item: BlameItem): boolean {
-    const route = this.#routes.size === 0 ? undefined : this.#routes.get(item.route);
-    if (route === undefined) return false;
-    const wasFailing = route.serverError !== undefined;
-    route.deliveredCount += 1;
-    route.lastDeliveryMs = nowMs;
-    route.lastDeliveredSequence = item.sequence;
-    if (item.suspicion !== undefined) route.recoveries += 1;
-    route.failures = 0;
-    route.newFailures = 0;
-    route.serverError = undefined;
-    route.badStreaks.delete(item.key);
+    const stats = this.#statsByForward.size === 0 ? undefined : this.#statsByForward.get(item.route);
+    if (stats === undefined) return false;
+    const wasFailing = stats.serverError !== undefined;
+    stats.deliveredCount += 1;
+    stats.lastDeliveryMs = nowMs;
+    stats.lastDeliveredSequence = item.sequence;
+    if (item.suspicion !== undefined) stats.recoveries += 1;
+    stats.failures = 0;
+    stats.newFailures = 0;
+    stats.serverError = undefined;
+    stats.badStreaks.delete(item.key);
     return wasFailing;
   }
 
   /**
-   * Records that a message has failed in a batch of its own. `hasOthers` says whether messages of other keys are ready
+   * Records that a message has failed in a batch of its own. `hasOtherKeysReady` says whether messages of other keys are ready
    * to be tried.
    */
-  failed(nowMs: number, item: BlameItem, reason: string, hasOthers: boolean): Verdict {
-    const route = this.#recordOf(item);
-    const { deliveredCount, recoveries } = route;
+  failed(nowMs: number, item: BlameItem, reason: string, hasOtherKeysReady: boolean): Verdict {
+    const stats = this.#statsOf(item);
+    const { deliveredCount, recoveries } = stats;
     const suspicion = (item.suspicion ??= { failures: 0, strikes: 0, passes: deliveredCount, recoveries });
     suspicion.failures += 1;
     // A suspect has been delivered after all, so the server fails intermittently. Discard the evidence against this
@@ -131,28 +131,28 @@ export class Blame {
     if (suspicion.recoveries !== recoveries) {
       Object.assign(suspicion, { strikes: 0, passes: deliveredCount, recoveries });
     }
-    const isServerHealthy = route.serverError === undefined;
-    const badStreak = route.badStreaks.get(item.key) ?? 0;
-    const hasRecentDelivery = nowMs - route.lastDeliveryMs < recentDeliveryMs;
+    const isServerHealthy = stats.serverError === undefined;
+    const badStreak = stats.badStreaks.get(item.key) ?? 0;
+    const hasRecentDelivery = nowMs - stats.lastDeliveryMs < recentDeliveryMs;
     if (isServerHealthy && badStreak >= badStreakMin && hasRecentDelivery) return 'message';
     if (isServerHealthy && suspicion.passes < deliveredCount) {
       suspicion.strikes += 1;
       if (suspicion.strikes < strikesMax) return 'likely';
-      route.badStreaks.set(item.key, badStreak + 1);
+      stats.badStreaks.set(item.key, badStreak + 1);
       return 'message';
     }
-    route.serverError = reason;
+    stats.serverError = reason;
     // The server has just accepted a newer message, so a run of older failing messages is no reason to fail over.
-    if (hasRecentDelivery && item.sequence < route.lastDeliveredSequence) return 'open';
-    return countAgainstServer(route, suspicion, hasOthers);
+    if (hasRecentDelivery && item.sequence < stats.lastDeliveredSequence) return 'open';
+    return countAgainstServer(stats, suspicion, hasOtherKeysReady);
   }
 
   /**
    * Records a failure with `needsWitness`. Returns true if another message of the forward was delivered since this
    * message last failed that way.
    */
-  findWitness(item: BlameItem, reason: string): boolean {
-    const route = this.#recordOf(item);
+  recordFailureAndCheckWitness(item: BlameItem, reason: string): boolean {
+    const route = this.#statsOf(item);
     const hasWitness = (item.passesSeen ?? Infinity) < route.deliveredCount;
     item.passesSeen = route.deliveredCount;
     if (!hasWitness) route.serverError = reason;
@@ -161,11 +161,11 @@ export class Blame {
 
   /** Clears the error of the forward after an operator has skipped the message. */
   forget(item: BlameItem): void {
-    this.#recordOf(item).serverError = undefined;
+    this.#statsOf(item).serverError = undefined;
   }
 
-  #recordOf({ route }: BlameItem): RouteRecord {
-    const record = this.#routes.get(route) ?? {
+  #statsOf({ route }: BlameItem): ForwardStats {
+    const record = this.#statsByForward.get(route) ?? {
       deliveredCount: 0,
       lastDeliveryMs: -Infinity,
       lastDeliveredSequence: 0,
@@ -175,7 +175,7 @@ export class Blame {
       serverError: undefined,
       badStreaks: new BoundedMap<string, number>(10_000),
     };
-    this.#routes.set(route, record);
+    this.#statsByForward.set(route, record);
     return record;
   }
 }
@@ -184,12 +184,12 @@ export class Blame {
  * Counts a failure without evidence against the message. Blames the server after too many, or if the message has failed
  * again and no other message is left to try.
  */
-function countAgainstServer(route: RouteRecord, suspicion: Suspicion, hasOthers: boolean): Verdict {
-  route.failures += 1;
-  if (suspicion.failures === 1) route.newFailures += 1;
-  const isOnlyCandidate = !hasOthers && suspicion.failures > 1;
-  if (!isOnlyCandidate && route.newFailures < newFailuresMax && route.failures < failuresMax) return 'open';
-  route.failures = 0;
-  route.newFailures = 0;
+function countAgainstServer(stats: ForwardStats, suspicion: Suspicion, hasOtherKeysReady: boolean): Verdict {
+  stats.failures += 1;
+  if (suspicion.failures === 1) stats.newFailures += 1;
+  const isOnlyCandidate = !hasOtherKeysReady && suspicion.failures > 1;
+  if (!isOnlyCandidate && stats.newFailures < newFailuresMax && stats.failures < failuresMax) return 'open';
+  stats.failures = 0;
+  stats.newFailures = 0;
   return 'server';
 }

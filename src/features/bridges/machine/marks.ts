@@ -63,7 +63,7 @@ export interface RouteMark {
    */
   readonly index: number;
   /** The node that waits for the delivery, or an empty string. */
-  readonly waiter: string;
+  readonly waitingNode: string;
   /**
    * The comma-separated fingerprints of the routes that `index` refers to. A fingerprint is a hash of a route's fields,
    * by which the route is found again after the bridge file was edited.
@@ -71,13 +71,18 @@ export interface RouteMark {
    * A `sent` message that matched no pattern uses a fallback forward. The value is then the index of that forward, a
    * colon, and the fingerprints of all forwards. Earlier releases neither write nor read this field.
    */
-  readonly among: string | undefined;
+  readonly routeFingerprints: string | undefined;
 }
 
-const defaultMark: RouteMark = { kind: 'event', index: 0, waiter: '', among: undefined };
+const defaultMark: RouteMark = { kind: 'event', index: 0, waitingNode: '', routeFingerprints: undefined };
 
 /** Encodes the value of `routeHeader`. */
-export function routeMarkToString({ kind, index, waiter, among = '' }: RouteMark): string {
+export function routeMarkToString({
+  kind,
+  index,
+  waitingNode: waiter,
+  routeFingerprints: among = '',
+}: RouteMark): string {
   return `${kind} ${index} ${waiter} ${among}`;
 }
 
@@ -86,7 +91,12 @@ export function readRouteMark(headers: Readonly<Record<string, string>>): RouteM
   const text = headers[routeHeader];
   if (text === undefined) return defaultMark;
   const [kind, index, waiter = '', among] = text.split(' ');
-  return { kind: kind === 'sent' || kind === 'received' ? kind : 'event', index: Number(index), waiter, among };
+  return {
+    kind: kind === 'sent' || kind === 'received' ? kind : 'event',
+    index: Number(index),
+    waitingNode: waiter,
+    routeFingerprints: among,
+  };
 }
 
 /** Returns a copy of `headers` without the given names. */

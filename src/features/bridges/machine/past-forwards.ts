@@ -23,26 +23,26 @@ export interface PastForwards {
 /**
  * Maximum number of stored versions. Records of later versions use the bridge file that is current when they are sent.
  */
-const editsMax = 32;
+const versionsMax = 32;
 
 /**
  * Returns the history with `current` as the version for the records before the sequence `end` that have none yet. Drops
  * the versions that are no longer needed, because all their records are before `needed` and so have been delivered or
  * dropped.
  */
-export function notePastForwards(
+export function updatePastForwards(
   past: readonly PastForwards[],
   current: readonly ForwardOutline[],
-  { needed, end }: { readonly needed: number; readonly end: number },
+  { needed: firstUnfinished, end }: { readonly needed: number; readonly end: number },
 ): readonly PastForwards[] {
-  const retained = past.filter(({ before }) => before > needed);
+  const retained = past.filter(({ before }) => before > firstUnfinished);
   const last = retained.at(-1);
   // No record has been queued since the last stored version.
-  if (end <= (last?.before ?? needed)) return retained;
+  if (end <= (last?.before ?? firstUnfinished)) return retained;
   const forwards = current.map(({ patterns, traits }) => ({ from: patterns.map(({ text }) => text), traits }));
   // If the forwards are unchanged, extend the last version instead of adding one.
-  if (last !== undefined && joinTraits(last.forwards) === joinTraits(forwards)) retained.pop();
-  return [...retained, { before: end, forwards }].slice(0, editsMax);
+  if (last !== undefined && joinFingerprints(last.forwards) === joinFingerprints(forwards)) retained.pop();
+  return [...retained, { before: end, forwards }].slice(0, versionsMax);
 }
 
 /**
@@ -64,17 +64,19 @@ export function readPastForwards(
  * was sent to the bridge directly (`isSent`) and matches none, returns the index of its forward, a colon, and all
  * fingerprints.
  */
-export function findAmong(forwards: readonly ForwardOutline[], topic: string, isSent: boolean): string {
+export function listMatchingFingerprints(forwards: readonly ForwardOutline[], topic: string, isSent: boolean): string {
   const segments = topicToSegments(topic);
   const matching = forwards.filter(({ patterns }) => patterns.some((each) => matchesSegments(each.segments, segments)));
-  return matching.length > 0 || !isSent ? joinTraits(matching) : `${fallbackOf(forwards)}:${joinTraits(forwards)}`;
+  return matching.length > 0 || !isSent
+    ? joinFingerprints(matching)
+    : `${findFallbackIndex(forwards)}:${joinFingerprints(forwards)}`;
 }
 
 /**
  * Returns the index of the forward for a sent message that matches no pattern: the first forward without patterns, or
  * else 0.
  */
-export function fallbackOf(forwards: readonly ForwardOutline[]): number {
+export function findFallbackIndex(forwards: readonly ForwardOutline[]): number {
   return Math.max(
     0,
     forwards.findIndex(({ patterns }) => patterns.length === 0),
@@ -82,6 +84,6 @@ export function fallbackOf(forwards: readonly ForwardOutline[]): number {
 }
 
 /** Joins the fingerprints of routes in the format of `RouteMark.among`. */
-export function joinTraits(routes: readonly { readonly traits: string }[]): string {
+export function joinFingerprints(routes: readonly { readonly traits: string }[]): string {
   return routes.map(({ traits }) => traits).join();
 }

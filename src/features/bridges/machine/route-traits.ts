@@ -30,7 +30,7 @@ const matchCriteria: readonly (readonly (keyof RouteStrings)[])[] = [
  * Computes the fingerprint of a route: a short hash of each group. Fingerprints are stored, so later releases must not
  * change this function.
  */
-export function stringsToTraits(strings: RouteStrings): string {
+export function hashRouteStrings(strings: RouteStrings): string {
   return groups
     .map((group) => hashText(strings[group]).toString(36).padStart(hashLength, '0').slice(-hashLength))
     .join('');
@@ -45,17 +45,22 @@ export function hasSameWhere(left: string, right: string): boolean {
  * Finds the route `before[index]` in `after`, and returns its index there. Both lists have the fingerprints of routes.
  * Returns `undefined` if the route was removed or the match is ambiguous.
  */
-export function followRoute(before: readonly string[], index: number, after: readonly string[]): number | undefined {
+export function findRouteAfterEdit(
+  before: readonly string[],
+  index: number,
+  after: readonly string[],
+): number | undefined {
   const unmatchedOld = new Map(before.entries());
   const unmatchedNew = new Map(after.entries());
   for (const criteria of matchCriteria) {
-    for (const [old, traits] of unmatchedOld) {
-      const [found, secondMatch] = findMatching(unmatchedNew, traits, criteria);
+    for (const [old, fingerprint] of unmatchedOld) {
+      const [found, secondMatch] = findMatching(unmatchedNew, fingerprint, criteria);
       if (found === undefined) continue;
       // Identical routes are paired in order. Any other match must be unique, because a guess could send a message to
       // the wrong destination.
       const isUnambiguous =
-        criteria === groups || (secondMatch === undefined && findMatching(unmatchedOld, traits, criteria).length === 1);
+        criteria === groups ||
+        (secondMatch === undefined && findMatching(unmatchedOld, fingerprint, criteria).length === 1);
       if (!isUnambiguous) continue;
       if (old === index) return found;
       unmatchedOld.delete(old);
@@ -67,13 +72,13 @@ export function followRoute(before: readonly string[], index: number, after: rea
 
 function findMatching(
   routes: ReadonlyMap<number, string>,
-  traits: string,
+  fingerprint: string,
   criteria: readonly (keyof RouteStrings)[],
 ): number[] {
-  const expected = pickHashes(traits, criteria);
+  const expected = pickHashes(fingerprint, criteria);
   return [...routes].flatMap(([index, other]) => (pickHashes(other, criteria) === expected ? [index] : []));
 }
 
-function pickHashes(traits: string, criteria: readonly (keyof RouteStrings)[]): string {
-  return criteria.map((group) => traits.slice(groups.indexOf(group) * hashLength).slice(0, hashLength)).join('');
+function pickHashes(fingerprint: string, criteria: readonly (keyof RouteStrings)[]): string {
+  return criteria.map((group) => fingerprint.slice(groups.indexOf(group) * hashLength).slice(0, hashLength)).join('');
 }

@@ -35,7 +35,7 @@ export interface WindowItem extends BlameItem {
   isRepeated?: boolean;
   /**
    * `new` until the first attempt, and then `sent`, also while the message waits for a retry. It is `skipped` from
-   * `takeStuck` until `drop`, while an operator's command moves it to the dead letters.
+   * `takeOldestFailed` until `drop`, while an operator's command moves it to the dead letters.
    */
   stage: 'new' | 'sent' | 'skipped' | 'finished';
 }
@@ -60,7 +60,7 @@ const suspectRetryMs = 250;
  * attempt may make the server close the connection, so attempts should be rare. The long delay does no harm, because it
  * is cut short as soon as another message is delivered.
  */
-const refusedDoublings = 4;
+const refusedBackoffSteps = 4;
 
 /**
  * The in-memory part of a bridge's queue of outgoing messages. It builds batches, preserves the order within each key,
@@ -82,16 +82,16 @@ const refusedDoublings = 4;
  * A failure with the flag `needsWitness` likewise drops a message only after another one with its `route` was
  * delivered.
  *
- * Every sequence before `#position` is finished, in `#items`, or in `#unread`. So each record counts as exactly one of
+ * Every sequence before `#position` is finished, in `#items`, or in `#unreadRanges`. So each record counts as exactly one of
  * delivered, dropped, waiting and in flight.
  */
 export class SendWindow<Item extends WindowItem> {
   readonly #rules: SendRules;
   readonly #counts: { delivered: number; repeated: number; readonly dropped: Record<BridgeDropReason, number> };
   /** The progress that the previous sender stored. */
-  readonly #stored: SendProgress;
+  readonly #initialProgress: SendProgress;
   /** Ranges that the previous sender left unfinished and this one has not read yet, newest first. */
-  readonly #unread: [first: number, next: number][];
+  readonly #unreadRanges: [first: number, next: number][];
   readonly #batchesInFlight = new Set<readonly Item[]>();
   /**
    * The blocked keys, each with its held messages in order and the time of its retry. That time is `Infinity` while the
@@ -136,16 +136,16 @@ export class SendWindow<Item extends WindowItem> {
   constructor(rules: SendRules, stored: SendProgress) {
     // With a rate limit, a batch has at most the messages of 100 ms, so that sending is smooth.
     this.#rules = { ...rules, batchMessages: Math.min(rules.batchMessages, Math.ceil(rules.rate / 10)) };
-    this.#stored = stored;
+    this.#initialProgress = stored;
     this.#counts = { delivered: stored.delivered, repeated: stored.repeated, dropped: { ...stored.dropped } };
-    this.#unread = stored.open.toReversed().map(([first, next]) => [first, next]);
+    this.#unreadRanges = stored.open.toReversed().map(([first, next]) => [first, next]);
     this.#position = stored.position;
     this.#sentEnd = stored.sent;
   }
 
   /** The sequence that `add` expects next. All earlier records are finished or in the window. */
   get expectedSequence(): number {
-    return this.#unread.at(-1)?.[0] ?? this.#position;
+    return this.#unreadRanges.at(-1)?.[0] ?? this.#position;
   }
 
   get hasCapacity(): boolean {
@@ -186,8 +186,8 @@ export class SendWindow<Item extends WindowItem> {
   /** Adds the record with the sequence `expectedSequence`. If `canBeSent` is false, the caller must call `drop` for it. */
   add(nowMs: number, item: Item, canBeSent: boolean): void {
     this.#advance(item.sequence + 1);
-    if (item.sequence < this.#stored.sent) item.stage = 'sent';
-    if (this.#items.length > 2 * this.#size + 1000) this.#forgetFinished();
+    if (item.sequence < this.#initialProgress.sent) item.stage = 'sent';
+    if (this.#items.length > 2 * this.#size + 1000) this.#removeFinishedItems();
     this.#items.push(item);
     this.#size += 1;
     this.#bytes += item.bytes + (item.keptBytes ?? 0);
@@ -272,7 +272,7 @@ export class SendWindow<Item extends WindowItem> {
    * Removes and returns the oldest message that has failed, even if it is being retried. Ignores the keys in `excludedKeys`.
    * The caller must call `drop` for it.
    */
-  takeStuck(excludedKeys?: ReadonlySet<string>): Item | undefined {
+  takeOldestFailed(excludedKeys?: ReadonlySet<string>): Item | undefined {
     const held = [...this.#blockedKeys.values()].flatMap(({ items }) => items);
     const repeating = this.#inFlight.filter(({ isRepeated }) => isRepeated === true);
     const [oldest] = [...repeating, ...held, ...this.#ready.slice(this.#readyStart)]
@@ -305,28 +305,35 @@ export class SendWindow<Item extends WindowItem> {
   counters(end: number): BridgeCounters {
     const next = Math.max(end, this.#position);
     const inFlight = this.#inFlight.length;
-    const waiting = next - this.#position + countSpans(this.#unread) + this.#size - inFlight;
+    const waiting = next - this.#position + countSpans(this.#unreadRanges) + this.#size - inFlight;
     const { delivered, dropped, repeated } = this.#counts;
     // Sequences start at 1. `cut` counts the records that were lost when a corrupt log was truncated.
-    return { taken: next - 1 + this.#stored.cut, delivered, waiting, inFlight, dropped: { ...dropped }, repeated };
+    return {
+      taken: next - 1 + this.#initialProgress.cut,
+      delivered,
+      waiting,
+      inFlight,
+      dropped: { ...dropped },
+      repeated,
+    };
   }
 
   progress(): SendProgress {
-    this.#forgetFinished();
+    this.#removeFinishedItems();
     const spans: [number, number][] = [];
     for (const { sequence } of this.#items) {
       const last = spans.at(-1);
       if (last?.[1] === sequence) last[1] += 1;
       else spans.push([sequence, sequence + 1]);
     }
-    const open = [...spans, ...this.#unread.toReversed().map(([first, next]): Span => [first, next])];
+    const open = [...spans, ...this.#unreadRanges.toReversed().map(([first, next]): Span => [first, next])];
     return {
       ...this.#counts,
       dropped: { ...this.#counts.dropped },
       open,
       position: this.#position,
       sent: this.#sentEnd,
-      cut: this.#stored.cut,
+      cut: this.#initialProgress.cut,
     };
   }
 
@@ -392,14 +399,14 @@ export class SendWindow<Item extends WindowItem> {
    * uses up attempts, because the others may have failed as a consequence.
    */
   #holdForRetry(nowMs: number, item: Item, { kind, reason, needsWitness = false }: BridgeFailure): boolean {
-    const mayDrop = !needsWitness || this.#blame.findWitness(item, reason);
+    const mayDrop = !needsWitness || this.#blame.recordFailureAndCheckWitness(item, reason);
     const isRefused = kind !== 'retry';
     if (isRefused && mayDrop) return false;
     const held = this.#blockedKeys.get(item.key);
     held?.items.push(item);
     if (held !== undefined) return true;
     // No jitter, so that the keys of a failed batch are retried as one batch.
-    const untilMs = nowMs + retryDelayMs(this.#rules, item.attempts + (isRefused ? refusedDoublings : 0));
+    const untilMs = nowMs + retryDelayMs(this.#rules, item.attempts + (isRefused ? refusedBackoffSteps : 0));
     if (!mayDrop && item.attempts > 0) item.excused = (item.excused ?? 0) + 1;
     item.attempts += 1;
     if (mayDrop && item.attempts - (item.excused ?? 0) >= this.#rules.attempts) return false;
@@ -493,10 +500,10 @@ export class SendWindow<Item extends WindowItem> {
   #advance(next: number): number {
     let count = Math.max(0, next - this.#position);
     this.#position += count;
-    for (let span = this.#unread.at(-1); span !== undefined && span[0] < next; span = this.#unread.at(-1)) {
+    for (let span = this.#unreadRanges.at(-1); span !== undefined && span[0] < next; span = this.#unreadRanges.at(-1)) {
       count += Math.min(span[1], next) - span[0];
       span[0] = next;
-      if (next >= span[1]) this.#unread.pop();
+      if (next >= span[1]) this.#unreadRanges.pop();
     }
     return count;
   }
@@ -509,7 +516,7 @@ export class SendWindow<Item extends WindowItem> {
     this.#bytes -= item.bytes + (item.keptBytes ?? 0);
   }
 
-  #forgetFinished(): void {
+  #removeFinishedItems(): void {
     this.#items = this.#items.filter(({ stage }) => stage !== 'finished');
   }
 }

@@ -49,7 +49,7 @@ function configure(plan: BridgePlan): BridgeConnector {
  * State that outlives a connection, for one part of the bridge. A part is one of its parallel queues, with its own
  * connection.
  */
-interface Part {
+interface PartState {
   readonly history: LinkHistory;
   /** Number of consecutive sharing checks during which the main connection was lost. */
   lostLinks: number;
@@ -59,7 +59,7 @@ interface Part {
 class MqttClient {
   readonly #name: string;
   readonly #settings: MqttSettings;
-  readonly #parts: Part[] = [];
+  readonly #partStates: PartState[] = [];
 
   constructor(name: string, settings: MqttSettings) {
     this.#name = name;
@@ -67,7 +67,7 @@ class MqttClient {
   }
 
   connect(server: BridgeServer, context: BridgeContext): Promise<MqttLink> {
-    return this.#open(server, context, {}, this.#partOf(context).history);
+    return this.#open(server, context, {}, this.#partStateOf(context).history);
   }
 
   async probe(server: BridgeServer, context: BridgeContext): Promise<void> {
@@ -85,32 +85,32 @@ class MqttClient {
   }
 
   /**
-   * Removes the bridge's session on the backup server `left`, and resolves with true if there was one. Does not remove
-   * it if `left` shares its sessions with `active`, the server now in use.
+   * Removes the bridge's session on the backup server `oldServer`, and resolves with true if there was one. Does not remove
+   * it if `oldServer` shares its sessions with `active`, the server now in use.
    */
-  async endSession(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
+  async endSession(oldServer: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const [bridgeClientId, probeId] = [this.#idOf(context), this.#probeIdOf(context)];
-    if (this.#partOf(context).lostLinks >= lostLinksMax) return false;
-    const isShared = await this.#testSharedSessions(left, active, context);
+    if (this.#partStateOf(context).lostLinks >= lostLinksMax) return false;
+    const isShared = await this.#testSharedSessions(oldServer, active, context);
     // Clean up the session that the check has created on `active`. If the check found a session there, leave it: some
     // servers use the user name as the client id, so it may be the bridge's real session.
     if (!isShared) await this.#connectAndClose(active, context, probeId, 'end');
-    // Reconnect to see whether `left` has kept the session from the check. If not, it keeps no sessions at all, and the
+    // Reconnect to see whether `oldServer` has kept the session from the check. If not, it keeps no sessions at all, and the
     // bridge has none there.
-    const keepsSessions = !isShared && (await this.#connectAndClose(left, context, probeId, 'keep'));
-    await this.#connectAndClose(left, context, probeId, 'end');
+    const keepsSessions = !isShared && (await this.#connectAndClose(oldServer, context, probeId, 'keep'));
+    await this.#connectAndClose(oldServer, context, probeId, 'end');
     if (!keepsSessions) return false;
     // A clean start does not report whether a session existed, so first resume the session, and then remove it.
-    const hadSession = await this.#connectAndClose(left, context, bridgeClientId, 'keep');
-    await this.#connectAndClose(left, context, bridgeClientId, 'end');
+    const hadSession = await this.#connectAndClose(oldServer, context, bridgeClientId, 'keep');
+    await this.#connectAndClose(oldServer, context, bridgeClientId, 'end');
     return hadSession;
   }
 
   /**
-   * The sharing check: creates a session under the probe's client id on `left`, and resolves with true if `active` has
+   * The sharing check: creates a session under the probe's client id on `oldServer`, and resolves with true if `active` has
    * it too. Leaves that session on both servers.
    */
-  async #testSharedSessions(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
+  async #testSharedSessions(oldServer: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const probeId = this.#probeIdOf(context);
     const reached = new Set<BridgeServer>();
     const dial: BridgeContext['dial'] = async (server, port) => {
@@ -119,10 +119,10 @@ class MqttClient {
       return connection;
     };
     try {
-      await this.#connectAndClose(left, { ...context, dial }, probeId, 'keep');
+      await this.#connectAndClose(oldServer, { ...context, dial }, probeId, 'keep');
       return await this.#connectAndClose(active, context, probeId, 'keep');
     } finally {
-      if (reached.size > 0) this.#countLostLink(context);
+      if (reached.size > 0) this.#recordTestOutcome(context);
     }
   }
 
@@ -130,8 +130,8 @@ class MqttClient {
    * Records whether the main connection was lost during the sharing check, which cancels `context.cancel`. Warns when
    * `lostLinksMax` is reached.
    */
-  #countLostLink(context: BridgeContext): void {
-    const part = this.#partOf(context);
+  #recordTestOutcome(context: BridgeContext): void {
+    const part = this.#partStateOf(context);
     part.lostLinks = context.cancel.cancelled ? part.lostLinks + 1 : 0;
     if (part.lostLinks < lostLinksMax) return;
     context.logger.warn(
@@ -189,7 +189,7 @@ class MqttClient {
     return this.#settings.probeClientId ?? `${this.#idOf(context)}-probe`;
   }
 
-  #partOf({ part }: BridgeContext): Part {
-    return (this.#parts[part] ??= { history: new LinkHistory(), lostLinks: 0 });
+  #partStateOf({ part }: BridgeContext): PartState {
+    return (this.#partStates[part] ??= { history: new LinkHistory(), lostLinks: 0 });
   }
 }

@@ -70,7 +70,7 @@ export class MqttLink implements BridgeLink {
     this.#inbox = new MqttInbox(settings);
     // A bridge without subscriptions may still get messages from an old session. They are acknowledged and dropped.
     if (settings.subscriptions.length === 0) this.#deliver = () => Promise.resolve();
-    const limits = { ...settings, login, answerMs: context.connectTimeoutMs };
+    const limits = { ...settings, login, responseTimeoutMs: context.connectTimeoutMs };
     this.#client = new ClientConnection(context.clock, connection, limits, this.#createClientHandlers());
     this.#client.start();
   }
@@ -202,7 +202,9 @@ export class MqttLink implements BridgeLink {
       this.#isOpen = true;
       this.#opened.resolve();
     }
-    if (this.#connection.bufferedBytes < bufferedBytesMax) this.#outbox.fill(clock.now(), clock.wallMs(), machine);
+    if (this.#connection.bufferedBytes < bufferedBytesMax) {
+      this.#outbox.publishPending(clock.now(), clock.wallMs(), machine);
+    }
     this.#client.flush(this.#inbox.isFull);
   }
 

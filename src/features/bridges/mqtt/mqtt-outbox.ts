@@ -26,17 +26,17 @@ export class LinkHistory {
   suspect: BridgeMessage | undefined;
   closeCount = 0;
   /** Number of messages that must still be sent one at a time. */
-  singles = 0;
+  sendAloneCount = 0;
   /** Number of messages that the server has accepted. */
-  passes = 0;
+  acceptedCount = 0;
   /**
    * Messages that made the server close the connection even when sent alone. They are always sent alone from then on.
    * The value decides what happens at the next attempt:
-   * - A number is the value of `passes` at that close. If the server has accepted nothing since, the message is
+   * - A number is the value of `acceptedCount` at that close. If the server has accepted nothing since, the message is
    *   reported as refused without being sent, which keeps the new connection open for other messages.
    * - `reported` means that the bridge has been told of that failure. If it tries again, the message is really sent.
    */
-  readonly closers: WeakMap<BridgeMessage, number | 'reported'> = new WeakMap();
+  readonly messagesThatClose: WeakMap<BridgeMessage, number | 'reported'> = new WeakMap();
 }
 
 interface Batch {
@@ -55,13 +55,13 @@ export interface BatchEntry {
   readonly message: BridgeMessage;
 }
 
-type Verdict = Pick<BridgeFailure, 'kind' | 'needsWitness'>;
+type FailureKind = Pick<BridgeFailure, 'kind' | 'needsWitness'>;
 
 const closesMax = 3;
-const refused: Verdict = { kind: 'refused' };
-const refusedWithWitness: Verdict = { kind: 'refused', needsWitness: true };
-const retryWithWitness: Verdict = { kind: 'retry', needsWitness: true };
-const verdicts: ReadonlyMap<number, Verdict> = new Map([
+const refused: FailureKind = { kind: 'refused' };
+const refusedWithWitness: FailureKind = { kind: 'refused', needsWitness: true };
+const retryWithWitness: FailureKind = { kind: 'retry', needsWitness: true };
+const failureKindsByCode: ReadonlyMap<number, FailureKind> = new Map([
   [codes.tooLarge, { kind: 'too-large' }],
   [codes.notAuthorized, refusedWithWitness],
   [codes.topicInvalid, refusedWithWitness],
@@ -98,12 +98,12 @@ export class MqttOutbox {
   }
 
   /** Publishes as many messages as the in-flight limit allows. */
-  fill(nowMs: number, wallMs: number, machine: ClientMachine<BatchEntry>): void {
+  publishPending(nowMs: number, wallMs: number, machine: ClientMachine<BatchEntry>): void {
     const history = this.#history;
     for (const batch of this.#batches) {
       for (let message = batch.messages[batch.sent]; message !== undefined; message = batch.messages[batch.sent]) {
-        const acceptedCountAtClose = history.closers.get(message);
-        const mustSendAlone = history.singles > 0 || acceptedCountAtClose !== undefined;
+        const acceptedCountAtClose = history.messagesThatClose.get(message);
+        const mustSendAlone = history.sendAloneCount > 0 || acceptedCountAtClose !== undefined;
         // A message is only alone if no other one is unacknowledged.
         if (machine.capacity <= 0 || (mustSendAlone && machine.oldest !== undefined)) return;
         const entry = { batch, index: batch.sent, message };
@@ -111,9 +111,9 @@ export class MqttOutbox {
         const packet = this.#toPacket(message, wallMs);
         if (history.confirmed.has(message)) this.#confirm(entry);
         else if (typeof packet === 'string') this.#refuse(entry, refused, packet);
-        else if (acceptedCountAtClose === history.passes) this.#refuse(entry, refusedWithWitness, closingReason);
+        else if (acceptedCountAtClose === history.acceptedCount) this.#refuse(entry, refusedWithWitness, closingReason);
         else {
-          if (history.singles > 0) history.singles -= 1;
+          if (history.sendAloneCount > 0) history.sendAloneCount -= 1;
           machine.publish(nowMs, packet, entry);
         }
       }
@@ -122,9 +122,9 @@ export class MqttOutbox {
 
   onAcknowledgement(entry: BatchEntry, code: number): void {
     // MQTT reason codes from 0x80 on are errors.
-    if (code >= 0x80) this.#refuse(entry, verdicts.get(code) ?? retryWithWitness, describeServerCode(code));
+    if (code >= 0x80) this.#refuse(entry, failureKindsByCode.get(code) ?? retryWithWitness, describeServerCode(code));
     else {
-      this.#history.passes += 1;
+      this.#history.acceptedCount += 1;
       this.#confirm(entry);
     }
   }
@@ -145,8 +145,9 @@ export class MqttOutbox {
     if (suspect === undefined) return;
     history.closeCount = suspect === history.suspect ? history.closeCount + 1 : 1;
     history.suspect = suspect;
-    if (history.closeCount >= closesMax || history.closers.has(suspect)) history.closers.set(suspect, history.passes);
-    else if (history.closeCount >= 2) history.singles = unconfirmed + 1;
+    if (history.closeCount >= closesMax || history.messagesThatClose.has(suspect)) {
+      history.messagesThatClose.set(suspect, history.acceptedCount);
+    } else if (history.closeCount >= 2) history.sendAloneCount = unconfirmed + 1;
   }
 
   /** Builds the PUBLISH, or returns the reason why the message cannot be sent. */
@@ -168,7 +169,7 @@ export class MqttOutbox {
       retain: isRetained(this.#settings, message),
       properties,
       // One more user property, which is kept out of the cached `properties` because it differs for each message.
-      mark: [idHeader, id],
+      extraUserProperty: [idHeader, id],
     };
   }
 
@@ -194,7 +195,7 @@ export class MqttOutbox {
     this.#finishIfComplete(batch);
   }
 
-  #refuse({ batch, index }: BatchEntry, verdict: Verdict, reason: string): void {
+  #refuse({ batch, index }: BatchEntry, verdict: FailureKind, reason: string): void {
     batch.failures.push({ index, ...verdict, reason });
     this.#finishIfComplete(batch);
   }
@@ -205,7 +206,7 @@ export class MqttOutbox {
     for (const { index, reason } of batch.failures) {
       const message = batch.messages[index];
       // Let the next attempt reach the server again, which may have recovered by then.
-      if (message !== undefined && reason === closingReason) this.#history.closers.set(message, 'reported');
+      if (message !== undefined && reason === closingReason) this.#history.messagesThatClose.set(message, 'reported');
     }
     batch.done.resolve(batch.failures);
   }

@@ -6,7 +6,7 @@ import type { BridgeMessage, BridgePlan, BridgeSettings, WantedRetained } from '
 import type { Resolved } from '../../../config/field.js';
 import { findSpelling } from '../../../config/similar-names.js';
 import { mqttFields, mqttRouteFields, mqttSubscriptionFields } from '../connectors/options.js';
-import { take } from '../file/fields.js';
+import { parseFields } from '../file/fields.js';
 
 /** Flags of a forward or a subscription. If `retain` is undefined, a message keeps its own flag. */
 interface RouteFlags {
@@ -42,14 +42,14 @@ export function readMqttSettings(plan: BridgePlan): MqttSettings {
   for (const [name, hint] of Object.entries(unsupportedFields)) {
     if (findSpelling(name, settings.names()) !== undefined) throw settings.fault(name, hint);
   }
-  const options = take(settings, mqttFields);
+  const options = parseFields(settings, mqttFields);
   return {
     login: toLogin(options, plan),
     clientId: options.clientId,
     probeClientId: options.probeClientId,
     inFlightMax: options.maxInflight,
     packetBytesMax: options.connProperties.maximumPacketSize,
-    forwards: plan.forwards.map((item) => toFlags(take(item, mqttRouteFields))),
+    forwards: plan.forwards.map((item) => toFlags(parseFields(item, mqttRouteFields))),
     subscriptions: plan.subscriptions.map(readSubscription),
   };
 }
@@ -117,7 +117,7 @@ function readSubscription(item: BridgeSettings): SubscribeFilter & RouteFlags {
   if (parseFilter(filter) === undefined) {
     throw item.fault('remoteTopic', 'give an MQTT topic filter, such as commands/#');
   }
-  const options = take(item, mqttSubscriptionFields);
+  const options = parseFields(item, mqttSubscriptionFields);
   return { ...options, ...toFlags(options), filter };
 }
 

@@ -54,9 +54,9 @@ export class AuthorizerPermissions {
   readonly #deps: AuthorizerPermissionsDeps;
   #cache: BoundedMap<string, { readonly ruling: AuthorizerDecision; readonly until: MonotonicMs }> | undefined;
   /** The decision for the PUBLISH that is handled next. */
-  #prepared: { readonly topic: string; readonly ruling: AuthorizerDecision } | undefined;
+  #prepared: { readonly topic: string; readonly decision: AuthorizerDecision } | undefined;
   /** Decisions for the session's subscriptions and for the filters of the last request. */
-  #filters = new Map<string, { readonly filter: string; readonly ruling: AuthorizerDecision }>();
+  #filters = new Map<string, { readonly filter: string; readonly decision: AuthorizerDecision }>();
   #reportBytes: ((bytes: number) => void) | undefined;
   #reportedBytes = 0;
   #filterBytes = 0;
@@ -68,7 +68,7 @@ export class AuthorizerPermissions {
   }
 
   /** From now on, reports each change in the heap size of the cached decisions to `count`. */
-  countWith(count: (bytes: number) => void): void {
+  reportHeapUseTo(count: (bytes: number) => void): void {
     this.#reportBytes = count;
     this.#recount();
   }
@@ -84,11 +84,11 @@ export class AuthorizerPermissions {
     const { aclPermissions } = this.#deps;
     return {
       mayPublish: (topic) => {
-        const decision = this.#prepared?.topic === topic ? this.#prepared.ruling : 'deny';
+        const decision = this.#prepared?.topic === topic ? this.#prepared.decision : 'deny';
         return decision === 'ignore' ? aclPermissions?.mayPublish?.(topic) === true : decision === 'allow';
       },
       maySubscribe: (filter, group) => {
-        const decision = this.#filters.get(keyOf({ filter, group }))?.ruling;
+        const decision = this.#filters.get(keyOf({ filter, group }))?.decision;
         return decision === 'ignore' ? aclPermissions?.maySubscribe?.(filter, group) === true : decision === 'allow';
       },
       mayRead: (topic) => this.#mayRead(topic),
@@ -105,11 +105,11 @@ export class AuthorizerPermissions {
     const cache = (this.#cache ??= new BoundedMap(authorizer.cacheMax));
     const cached = cache.get(key);
     const isCached = cached !== undefined && clock.now() < cached.until;
-    this.#prepared = isCached ? { topic, ruling: cached.ruling } : undefined;
+    this.#prepared = isCached ? { topic, decision: cached.ruling } : undefined;
     if (isCached) return undefined;
     return authorizer.authorize(client, { action: 'publish', topic, qos, retain }).then((decision) => {
       if (decision === undefined) return false;
-      this.#prepared = { topic, ruling: decision };
+      this.#prepared = { topic, decision: decision };
       cache.set(key, { ruling: decision, until: after(clock.now(), authorizer.cacheMs) });
       this.#keyBytes = Math.max(this.#keyBytes, findEntryCost(key));
       this.#recount();
@@ -137,7 +137,7 @@ export class AuthorizerPermissions {
           qos,
           retain: false,
         });
-        if (decision !== undefined) filters.set(keyOf({ filter, group }), { filter, ruling: decision });
+        if (decision !== undefined) filters.set(keyOf({ filter, group }), { filter, decision: decision });
         return decision;
       });
       if ((await Promise.all(requests)).includes(undefined)) return false;
@@ -157,7 +157,7 @@ export class AuthorizerPermissions {
   #mayRead(topic: string): boolean {
     let isDenied = false;
     let isIgnored = false;
-    for (const { filter, ruling } of this.#filters.values()) {
+    for (const { filter, decision: ruling } of this.#filters.values()) {
       if (!matchesFilter(filter, topic)) continue;
       if (ruling === 'allow') return true;
       if (ruling === 'deny') isDenied = true;

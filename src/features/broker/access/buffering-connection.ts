@@ -17,16 +17,16 @@ import type { TopicMount } from '../topic-mount.js';
 export interface BufferingConnectionDeps {
   readonly connection: PacketConnection;
   /** Fetches the authorizer's decisions. Undefined if the client has no authorizer. */
-  readonly asked: AuthorizerPermissions | undefined;
+  readonly authorizerPermissions: AuthorizerPermissions | undefined;
   readonly throttle: MessageThrottle | undefined;
-  readonly level: MqttLevel;
+  readonly protocolLevel: MqttLevel;
   readonly topicAliasMax: number;
   /** Maximum number of filters that the broker processes in one SUBSCRIBE. */
   readonly filtersMax: number;
   /** Returns the topic to authorize for a message. For a delayed message, it is the topic of the later publication. */
   readonly toRealTopic: (topic: string) => string;
   /** Receives each change in the heap size of the buffered state. */
-  readonly count: (bytes: number) => void;
+  readonly countHeapBytes: (bytes: number) => void;
   /** Called for each buffered message that is dropped when the connection ends. */
   readonly onDropped: () => void;
   /** Adds the listener's or tenant's prefix to the topics of a packet. */
@@ -48,9 +48,9 @@ interface BufferedPacket {
   /** True if `bytes` is only the start of a packet above the size limit. */
   readonly isLarge: boolean;
   /** True once the throttle has been charged for the packet. */
-  isCounted: boolean;
+  isCharged: boolean;
   /** True once the authorizer's decisions for the packet have been requested, or if it needs none. */
-  isPrepared: boolean;
+  hasRequestedAuthorization: boolean;
 }
 
 /**
@@ -90,10 +90,10 @@ export class BufferingConnection implements PacketConnection {
     ({ remote: this.remote, scheme: this.scheme, certificate: this.certificate } = deps.connection);
     // Always accept a topic alias here. `BrokerClient` tracks the same aliases, and enforces the memory limit.
     const keep = (bytes: number): boolean => {
-      deps.count(bytes);
+      deps.countHeapBytes(bytes);
       return true;
     };
-    this.#aliases = new IncomingAliases(deps.topicAliasMax, { keep });
+    this.#aliases = new IncomingAliases(deps.topicAliasMax, { tryRetain: keep });
   }
 
   get closed(): boolean {
@@ -118,7 +118,7 @@ export class BufferingConnection implements PacketConnection {
    */
   take(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
     if (this.#state === 'over') return 'stop';
-    const { asked, throttle } = this.#deps;
+    const { authorizerPermissions: asked, throttle } = this.#deps;
     const pong = isLarge ? undefined : throttle?.findPingResponse(bytes);
     if (pong !== undefined) {
       this.send(pong);
@@ -126,7 +126,7 @@ export class BufferingConnection implements PacketConnection {
     }
     // Reading cannot be paused after an oversized packet, so a full buffer ends the connection.
     if (isLarge && this.#state === 'throttled' && this.#bufferedBytes >= bufferedBytesMax) {
-      this.#client?.handlers.onFault('too-large');
+      this.#client?.handlers.onFramingError('too-large');
       return 'stop';
     }
     const canBypassBuffer = asked === undefined && this.#state === 'ready' && !isLarge;
@@ -134,11 +134,11 @@ export class BufferingConnection implements PacketConnection {
     this.#buffer.push({
       bytes: Uint8Array.from(bytes),
       isLarge,
-      isCounted: canBypassBuffer || isLarge,
-      isPrepared: isLarge,
+      isCharged: canBypassBuffer || isLarge,
+      hasRequestedAuthorization: isLarge,
     });
     this.#bufferedBytes += bytes.length;
-    this.#deps.count(packetHeapCost);
+    this.#deps.countHeapBytes(packetHeapCost);
     this.#deliverBuffered();
     return this.#hasCapacity ? 'more' : 'wait';
   }
@@ -149,7 +149,7 @@ export class BufferingConnection implements PacketConnection {
     // While a connection is open, the listener's connection limit bounds the number of these buffers. A closed one no
     // longer counts there, so a client that keeps sending and closing could fill the heap with them. From now on, the
     // buffered bytes therefore count towards the memory limit of the client's user.
-    if (this.#buffer.length > 0 && this.#deps.throttle !== undefined) this.#deps.count(this.#bufferedBytes);
+    if (this.#buffer.length > 0 && this.#deps.throttle !== undefined) this.#deps.countHeapBytes(this.#bufferedBytes);
     this.#finishIfDone();
   }
 
@@ -161,13 +161,13 @@ export class BufferingConnection implements PacketConnection {
    * its time slice by reconnecting. When the broker stops, all of them pass, because it has no other tenants left to
    * serve.
    */
-  skipTurns(cause: 'takeover' | 'stop'): void {
-    this.#deps.throttle?.skipTurns(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
+  skipTenantWait(cause: 'takeover' | 'stop'): void {
+    this.#deps.throttle?.extendTimeSlice(cause === 'stop' ? Infinity : takeoverDeliveriesMax);
   }
 
   /** Flushes a closed connection whose client has reconnected. Packets that still wait for the throttle are dropped. */
-  endWait(): void {
-    this.skipTurns('takeover');
+  flushForReconnect(): void {
+    this.skipTenantWait('takeover');
     if (this.#state === 'throttled') this.dropBacklog();
   }
 
@@ -188,8 +188,8 @@ export class BufferingConnection implements PacketConnection {
    * Suspends or resumes the keep-alive timeout, so that a client is not disconnected for a delay that the broker
    * causes.
    */
-  suspendIdleTimeout(isExcused: boolean): void {
-    this.#deps.connection.suspendIdleTimeout(isExcused);
+  suspendIdleTimeout(isSuspended: boolean): void {
+    this.#deps.connection.suspendIdleTimeout(isSuspended);
   }
 
   send(packet: Uint8Array): void {
@@ -208,7 +208,7 @@ export class BufferingConnection implements PacketConnection {
 
   get #hasCapacity(): boolean {
     if (this.#buffer.length > 0 && this.#deps.throttle?.hasCapacity === false) return false;
-    return this.#buffer.length < heldMax && this.#bufferedBytes < bufferedBytesMax;
+    return this.#buffer.length < bufferedPacketsMax && this.#bufferedBytes < bufferedBytesMax;
   }
 
   /** Stops for good, and reports each buffered PUBLISH (packet type 3) as dropped. */
@@ -216,7 +216,7 @@ export class BufferingConnection implements PacketConnection {
     this.#state = 'over';
     this.#deps.throttle?.cancelWait();
     for (const { bytes } of this.#buffer) if ((bytes[0] ?? 0) >> 4 === 3) this.#deps.onDropped();
-    this.#deps.count(-packetHeapCost * this.#buffer.length);
+    this.#deps.countHeapBytes(-packetHeapCost * this.#buffer.length);
     this.#buffer.length = 0;
     this.#finishIfDone();
   }
@@ -268,26 +268,26 @@ export class BufferingConnection implements PacketConnection {
     const client = this.#client;
     if (client === undefined) return;
     for (let next = this.#buffer[0]; next !== undefined && this.#state === 'ready'; next = this.#buffer[0]) {
-      const mayPass = next.isCounted || this.#chargeThrottle(next.bytes);
-      next.isCounted = true;
+      const mayPass = next.isCharged || this.#chargeThrottle(next.bytes);
+      next.isCharged = true;
       if (!mayPass) return;
-      const prepared = next.isPrepared ? undefined : this.#prepare(next.bytes, client);
-      next.isPrepared = true;
-      if (prepared !== undefined) {
+      const authorization = next.hasRequestedAuthorization ? undefined : this.#requestAuthorization(next.bytes, client);
+      next.hasRequestedAuthorization = true;
+      if (authorization !== undefined) {
         this.#state = 'asking';
-        void prepared.then((isPrepared) => this.#onPrepared(isPrepared, client));
+        void authorization.then((hasResponded) => this.#onAuthorizerDone(hasResponded, client));
         return;
       }
       this.#buffer.shift();
-      this.#deps.count(-packetHeapCost);
+      this.#deps.countHeapBytes(-packetHeapCost);
       this.#bufferedBytes -= next.bytes.length;
       this.#deliver(next.bytes, next.isLarge);
     }
   }
 
-  #onPrepared(isPrepared: boolean, client: BufferedClient): void {
+  #onAuthorizerDone(hasResponded: boolean, client: BufferedClient): void {
     if (this.#state !== 'asking') return;
-    if (isPrepared) this.#resume();
+    if (hasResponded) this.#resume();
     else client.onFailure();
   }
 
@@ -296,8 +296,8 @@ export class BufferingConnection implements PacketConnection {
    * there is nothing to wait for. An invalid packet, for which parsing returns an error string, needs no decision,
    * because `BrokerClient` rejects it.
    */
-  #prepare(bytes: Uint8Array, client: BufferedClient): Promise<boolean> | undefined {
-    const { asked, level, filtersMax, mount } = this.#deps;
+  #requestAuthorization(bytes: Uint8Array, client: BufferedClient): Promise<boolean> | undefined {
+    const { authorizerPermissions: asked, protocolLevel: level, filtersMax, mount } = this.#deps;
     if (asked === undefined) return undefined;
     // Parse strictly (`false`), and with the same upper bound on filters as `BrokerClient`.
     const read = readPacket(bytes, level, false, 10 * filtersMax);
@@ -326,5 +326,5 @@ export class BufferingConnection implements PacketConnection {
 
 /** Heap cost of a buffered packet, without its bytes. */
 const packetHeapCost = 256;
-const heldMax = 1000;
+const bufferedPacketsMax = 1000;
 const bufferedBytesMax = 262_144;

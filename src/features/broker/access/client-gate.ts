@@ -38,7 +38,7 @@ export interface ClientGateDeps {
   readonly logger: Logger;
   readonly counters: BrokerCounters;
   /** Limits failed login attempts. If undefined, they are unlimited. */
-  readonly guesses?: GuessLimit;
+  readonly failedLoginLimit?: GuessLimit;
   /**
    * Whether a user name may be a secret. Some devices send their access token as user name, which must not be logged.
    */
@@ -98,7 +98,7 @@ export class ClientGate {
   readonly clientIds: OwnedNames;
   readonly #groups: OwnedNames;
   readonly #deps: ClientGateDeps;
-  readonly #delays: ReconnectDelays;
+  readonly #reconnectDelays: ReconnectDelays;
   readonly #log: LimitedLog;
 
   constructor(deps: ClientGateDeps) {
@@ -111,7 +111,8 @@ export class ClientGate {
     this.defaultPermissions = deps.defaultPermissions;
     this.clientIds = new OwnedNames(deps.clientIds, deps.isTenant);
     this.#groups = new OwnedNames(deps.sharedGroups, deps.isTenant);
-    this.#delays = sibling === undefined ? new ReconnectDelays(connectsPerMinuteMax) : sibling.#delays;
+    this.#reconnectDelays =
+      sibling === undefined ? new ReconnectDelays(connectsPerMinuteMax) : sibling.#reconnectDelays;
     this.#log = new LimitedLog(logger, clock);
   }
 
@@ -124,7 +125,7 @@ export class ClientGate {
   /** Calls `proceed` synchronously, or after a delay if the client connects too often. */
   throttle({ clientId, user, remote }: ConnectAttempt, proceed: () => void): void {
     const { clock, counters } = this.#deps;
-    const delayMs = this.#delays.take(toClusterName(findClaimedTenant(user), clientId), remote, clock.now());
+    const delayMs = this.#reconnectDelays.take(toClusterName(findClaimedTenant(user), clientId), remote, clock.now());
     if (delayMs === 0) return proceed();
     counters.connectsDelayed += 1;
     const fields = { clientId: clientId.slice(0, 200), remote };
@@ -141,7 +142,7 @@ export class ClientGate {
     if (this.verifiesUsers && attempt.password !== undefined) {
       return this.#limitFailures(attempt, () => this.#runLogins(attempt));
     }
-    return this.verifiesUsers ? this.#runLogins(attempt) : this.#complete(admitted, attempt, this.revocations.count);
+    return this.verifiesUsers ? this.#runLogins(attempt) : this.#toVerdict(admitted, attempt, this.revocations.count);
   }
 
   /** Begins an exchange of enhanced authentication. Returns `undefined` for an unknown method. */
@@ -160,7 +161,10 @@ export class ClientGate {
         callExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
       );
       if (step.kind === 'continue') return step;
-      return { ...this.#completeHook(step, attempt, revocationCount), ...('data' in step && { data: step.data }) };
+      return {
+        ...this.#hookResultToVerdict(step, attempt, revocationCount),
+        ...('data' in step && { data: step.data }),
+      };
     };
   }
 
@@ -178,10 +182,10 @@ export class ClientGate {
 
   /** Runs a credential check under the limit for failed attempts. */
   #limitFailures<Result>(attempt: ConnectAttempt, check: () => Promise<Result>): Promise<Result | ThrottledLogin> {
-    const { guesses, mayBeToken, findsSecretsByUser = false } = this.#deps;
+    const { failedLoginLimit: guesses, mayBeToken, findsSecretsByUser = false } = this.#deps;
     if (guesses === undefined) return check();
     const hidesAccount = mayBeToken?.(attempt.user ?? '');
-    return guardLogin(guesses, 'mqtt', { ...attempt, hidesAccount, isClientName: !findsSecretsByUser }, check);
+    return guardLogin(guesses, 'mqtt', { ...attempt, hidesAccount, countsByClientId: !findsSecretsByUser }, check);
   }
 
   async #runLogins(attempt: ConnectAttempt): Promise<Verdict> {
@@ -191,20 +195,24 @@ export class ClientGate {
       if (result.kind === 'next') continue;
       const isHook = this.#deps.hooks?.has(login) === true;
       return isHook
-        ? this.#completeHook(result, attempt, revocationCount)
-        : this.#complete(result, attempt, revocationCount);
+        ? this.#hookResultToVerdict(result, attempt, revocationCount)
+        : this.#toVerdict(result, attempt, revocationCount);
     }
     return badCredentials;
   }
 
   /**
-   * Like `#complete`, but ignores revocations that the application itself made during the login. For example, a hook
+   * Like `#toVerdict`, but ignores revocations that the application itself made during the login. For example, a hook
    * may give the device a new secret at each login. That revokes the device's user, so the very client that the hook
    * has just admitted would be refused.
    */
-  #completeHook(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, revocationCount: number): Verdict {
+  #hookResultToVerdict(
+    admission: BrokerAdmission | Admitted,
+    attempt: ConnectAttempt,
+    revocationCount: number,
+  ): Verdict {
     if (admission.kind === 'refused') return admission;
-    return this.#complete(
+    return this.#toVerdict(
       admission,
       attempt,
       this.revocations.afterHook(admission.user ?? attempt.user ?? '', revocationCount),
@@ -215,11 +223,11 @@ export class ClientGate {
    * Turns the result of a login into the verdict. `revocationCount` is `revocations.count` from before the login began, so that a
    * revocation during the check is noticed.
    */
-  #complete(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, revocationCount: number): Verdict {
+  #toVerdict(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, revocationCount: number): Verdict {
     if (admission.kind === 'refused') return admission;
-    const { clientId, remote, user: claimed } = attempt;
+    const { clientId, remote, user: claimedUser } = attempt;
     // A login may replace the user name that the client has sent, and may set a time at which the admission expires.
-    const { user = claimed, untilMs } = admission;
+    const { user = claimedUser, untilMs } = admission;
     // Check the deny list again: the login may have returned another user, and the list may have changed meanwhile.
     const tenant = 'principal' in admission ? admission.principal.scope.tenant?.name : undefined;
     if (this.denyList.denies({ clientId: toClusterName(tenant, clientId), user, remote })) return banned;
@@ -227,18 +235,23 @@ export class ClientGate {
     if (untilMs !== undefined && untilMs <= majorityMs(this.#deps.clock)) return badCredentials;
     const names = { clientId, user, remote };
     // A built-in login may return a complete `Principal`. For any other admission, it is built here.
-    const permissions = 'principal' in admission ? undefined : this.#findAuthorizerPermissions(admission, names);
+    const authorizerPermissions =
+      'principal' in admission ? undefined : this.#findAuthorizerPermissions(admission, names);
     const principal =
       'principal' in admission
         ? admission.principal
-        : this.#toPrincipal({ ...permissions?.permissions, ...admission }, names, revocationCount);
+        : this.#toPrincipal({ ...authorizerPermissions?.permissions, ...admission }, names, revocationCount);
     // The user's password or permissions changed while the login ran. `unavailable` makes the client try again, and
     // that attempt is checked against the new ones.
     if (principal.revoked.cancelled) return { kind: 'refused', reason: 'unavailable' };
     // Fast path for the common case, in which all three optional fields are undefined. The spread below is slow when
     // thousands of clients connect together.
-    if ((admission.user ?? untilMs ?? permissions) === undefined) return { kind: 'admitted', principal };
-    return { kind: 'admitted', principal, ...withoutUndefined({ user: admission.user, untilMs, asked: permissions }) };
+    if ((admission.user ?? untilMs ?? authorizerPermissions) === undefined) return { kind: 'admitted', principal };
+    return {
+      kind: 'admitted',
+      principal,
+      ...withoutUndefined({ user: admission.user, untilMs, asked: authorizerPermissions }),
+    };
   }
 
   /**
@@ -313,10 +326,10 @@ class ReconnectDelays {
     const key = hashText(clientId, hashText(remote.slice(0, remote.lastIndexOf(':')))) >>> 2;
     const count = (this.#counts.get(key) ?? 0) + 1;
     this.#counts.set(key, count);
-    return count <= this.#perMinuteMax ? 0 : retryDelayMs(delays, count - this.#perMinuteMax - 1);
+    return count <= this.#perMinuteMax ? 0 : retryDelayMs(reconnectBackoff, count - this.#perMinuteMax - 1);
   }
 }
 
 const clientsMax = 200_000;
 /** Backoff for reconnects. The maximum is shorter than the CONNACK timeout of common clients. */
-const delays: Backoff = { backoffMs: 100, backoffMaxMs: 3000 };
+const reconnectBackoff: Backoff = { backoffMs: 100, backoffMaxMs: 3000 };

@@ -106,12 +106,12 @@ export class DenyList {
     const earlier = this.#records.get(denyKey(record));
     // The new record must win even if the earlier one came from a node whose clock is ahead.
     if (earlier !== undefined) return { ...record, changedMs: Math.max(record.changedMs, earlier.changedMs + 1) };
-    if (this.#records.size < recordsMax && (this.#matchers.size < testsMax || createMatcher(record) === undefined)) {
+    if (this.#records.size < recordsMax && (this.#matchers.size < matchersMax || createMatcher(record) === undefined)) {
       return record;
     }
     throw new ClusterError(
       'overloaded',
-      `the deny list holds at most ${recordsMax} entries, ${testsMax} of them patterns or ranges; remove some`,
+      `the deny list holds at most ${recordsMax} entries, ${matchersMax} of them patterns or ranges; remove some`,
     );
   }
 
@@ -119,13 +119,13 @@ export class DenyList {
   merge(record: DenyRecord): boolean {
     const key = denyKey(record);
     const earlier = this.#records.get(key);
-    if (earlier === undefined ? this.#isOutdated(record) : !isLater(record, earlier)) return false;
+    if (earlier === undefined ? this.#isPastRetention(record) : !isLater(record, earlier)) return false;
     this.#records.set(key, record);
     if (earlier !== undefined) this.#toggleInDigest(earlier);
     this.#toggleInDigest(record);
-    const test = this.#mayApply(record) ? createMatcher(record) : undefined;
-    if (test === undefined) this.#matchers.delete(key);
-    else this.#matchers.set(key, test);
+    const matcher = this.#mayApply(record) ? createMatcher(record) : undefined;
+    if (matcher === undefined) this.#matchers.delete(key);
+    else this.#matchers.set(key, matcher);
     return true;
   }
 
@@ -134,7 +134,7 @@ export class DenyList {
     const keys: string[] = [];
     for (const key of this.#matchers.keys()) if (!this.#mayApply(this.#records.get(key))) this.#matchers.delete(key);
     for (const [key, record] of this.#records) {
-      if (!this.#isOutdated(record)) continue;
+      if (!this.#isPastRetention(record)) continue;
       this.#records.delete(key);
       this.#toggleInDigest(record);
       keys.push(key);
@@ -152,7 +152,7 @@ export class DenyList {
     // The key of a range ends in its number of host bits (see `denyKey`). That is 0 for a single address, unlike in
     // CIDR notation.
     if (has(`address ${ip}/0`)) return true;
-    for (const [key, test] of this.#matchers) if (test(client, ip) && has(key)) return true;
+    for (const [key, matcher] of this.#matchers) if (matcher(client, ip) && has(key)) return true;
     return false;
   }
 
@@ -174,14 +174,14 @@ export class DenyList {
     return record !== undefined && (record.untilMs === undefined || record.untilMs > cautiousMs(this.#clock));
   }
 
-  #isOutdated(record: DenyRecord): boolean {
+  #isPastRetention(record: DenyRecord): boolean {
     const nowMs = cautiousMs(this.#clock);
     return record.untilMs !== undefined && record.untilMs <= nowMs && nowMs - record.changedMs > retentionMs;
   }
 }
 
 const recordsMax = 100_000;
-const testsMax = 1000;
+const matchersMax = 1000;
 /** How long ended rules are retained. A node that is offline for longer can bring a removed rule back. */
 const retentionMs = 30 * 86_400_000;
 const kinds = ['client', 'user', 'address', 'client-pattern', 'user-pattern'] as const;

@@ -19,7 +19,7 @@ interface LabelReaders {
 }
 
 /** Delay before a pass over the clients, so that nearby changes share one pass. */
-const groupsCheckMs = 100;
+const passDelayMs = 100;
 /** Steps per time slice. Checking one client or one filter is one step. */
 const stepsPerSlice = 200;
 /** Cost of disconnecting a client, in steps. */
@@ -38,7 +38,7 @@ export function followLabelChanges(
   { access, clock }: { readonly access: Pick<Access, 'labels'>; readonly clock: Clock },
   broker: LabelReaders,
 ): Unlisten {
-  const check = new GroupsCheck(clock, broker);
+  const check = new SharedSubscriptionCheck(clock, broker);
   const unlisten = access.labels.listen(() => {
     broker.forgetReaders();
     check.schedule();
@@ -50,7 +50,7 @@ export function followLabelChanges(
 }
 
 /** Checks the shared subscriptions of all clients in time slices, one pass at a time. */
-class GroupsCheck {
+class SharedSubscriptionCheck {
   readonly #clock: Clock;
   readonly #broker: LabelReaders;
   readonly #slices: SliceQueue;
@@ -69,7 +69,7 @@ class GroupsCheck {
 
   schedule(): void {
     this.#changes += 1;
-    this.#cancel ??= this.#clock.setTimer(after(this.#clock.now(), groupsCheckMs), () => void this.#pass());
+    this.#cancel ??= this.#clock.setTimer(after(this.#clock.now(), passDelayMs), () => void this.#pass());
   }
 
   stop(): void {

@@ -18,7 +18,7 @@ export async function openHttpAuthorizer(options: AuthorizerOptions, deps: Login
   const headers = { 'content-type': 'application/json', ...options.headers };
   const tls = await watchLoginTls(options.tls ?? {}, deps);
   // The requests are idempotent, so they may be resent.
-  const http = new HttpClient({ answerBytesMax: 65_536, socketsMax: 256, resends: true });
+  const http = new HttpClient({ responseBytesMax: 65_536, socketsMax: 256, resends: true });
   deps.onStop(() => http.close());
   const log = new LimitedLog(logger, clock);
   const count = (result: AuthorizerDecision | 'failed'): void => brokerMetrics.authorizer.in(metrics, { result }).add();

@@ -44,16 +44,16 @@ const closedWaitMsMax = 30_000;
  */
 export class MessageThrottle {
   readonly #deps: ThrottleDeps;
-  /** The current wait. `pass` lets the packet continue, and is set only when waiting for the tenant's time slice. */
-  #pause: { readonly untilMs: number; readonly cancel: CancelTimer; readonly pass?: () => void } | undefined;
+  /** The current wait. `resumeEarly` lets the packet continue, and is set only when waiting for the tenant's time slice. */
+  #pause: { readonly untilMs: number; readonly cancel: CancelTimer; readonly resumeEarly?: () => void } | undefined;
   /**
    * Packets pass regardless of the normal limit of their tenant's time slice, until the slice has this many deliveries.
-   * It is 0, and has no effect, unless `skipTurns` was called.
+   * It is 0, and has no effect, unless `extendTimeSlice` was called.
    */
-  #skippedDeliveriesMax = 0;
+  #extendedSliceDeliveriesMax = 0;
   /** Number of short pauses that were skipped since the last real one. */
   #skippedPauses = 0;
-  #pingAtMs = -Infinity;
+  #lastBypassedPingMs = -Infinity;
 
   constructor(deps: ThrottleDeps) {
     this.#deps = deps;
@@ -81,10 +81,10 @@ export class MessageThrottle {
   findPingResponse(packet: Uint8Array): Uint8Array | undefined {
     const { clock, traffic } = this.#deps.context;
     // 0xc0 is the first byte of a PINGREQ.
-    if (packet[0] !== 0xc0 || packet.length !== 2 || clock.now() - this.#pingAtMs < pingBypassIntervalMs) {
+    if (packet[0] !== 0xc0 || packet.length !== 2 || clock.now() - this.#lastBypassedPingMs < pingBypassIntervalMs) {
       return undefined;
     }
-    this.#pingAtMs = clock.now();
+    this.#lastBypassedPingMs = clock.now();
     traffic.bytesIn += packet.length;
     traffic.bytesOut += pingresp.length;
     return pingresp;
@@ -99,12 +99,12 @@ export class MessageThrottle {
     // 7) and DISCONNECT (14) are free. Only a PUBLISH is also charged to the time slice.
     const isCounted = type === 3 || (tenant !== undefined && type > 7 && type !== 14);
     const waitMs = isCounted ? holding.usage.spendMessage(holding.payer) : 0;
-    if (waitMs === 0) return type !== 3 || this.#takeTurn(onDue);
+    if (waitMs === 0) return type !== 3 || this.#chargeTimeSlice(onDue);
     // A timer for each message would cost more than the message, so only every 16th short pause is actually made. The
     // rate still holds, because the skipped pauses add up in `waitMs`.
     this.#skippedPauses = waitMs < joinedPauseMs ? (this.#skippedPauses + 1) % joinedPausesMax : 0;
-    if (this.#skippedPauses > 0) return type !== 3 || this.#takeTurn(onDue);
-    this.#wait(waitMs, onDue);
+    if (this.#skippedPauses > 0) return type !== 3 || this.#chargeTimeSlice(onDue);
+    this.#waitForQuota(waitMs, onDue);
     return false;
   }
 
@@ -112,13 +112,13 @@ export class MessageThrottle {
    * Lets packets pass until the time slice has `deliveriesMax` deliveries. Used for a connection that is about to end,
    * whose packets would otherwise be lost.
    */
-  skipTurns(deliveriesMax: number): void {
+  extendTimeSlice(deliveriesMax: number): void {
     const { context, tenant } = this.#deps;
-    this.#skippedDeliveriesMax = deliveriesMax;
-    if (this.#pause?.pass === undefined || tenant === undefined) return;
+    this.#extendedSliceDeliveriesMax = deliveriesMax;
+    if (this.#pause?.resumeEarly === undefined || tenant === undefined) return;
     if (tenantTurnsOf(context.clock).countOf(tenant) >= deliveriesMax) return;
     this.#pause.cancel();
-    this.#pause.pass();
+    this.#pause.resumeEarly();
   }
 
   /** Cancels the current wait, and refunds its message to the rate limit. */
@@ -130,25 +130,25 @@ export class MessageThrottle {
     holding.usage.spendMessage(holding.payer, -1);
   }
 
-  #wait(waitMs: number, onDue: () => void): void {
+  #waitForQuota(waitMs: number, onDue: () => void): void {
     const { context, clientId } = this.#deps;
     context.reports.add('throttled', clientId, 'its login sends more than the quota messagesPerSecondMax');
     const untilMs = after(context.clock.now(), waitMs);
     const cancel = context.clock.setTimer(untilMs, () => {
       this.#pause = undefined;
-      if (this.#takeTurn(onDue)) onDue();
+      if (this.#chargeTimeSlice(onDue)) onDue();
     });
     this.#pause = { untilMs, cancel };
   }
 
   /** Counts a message against the tenant's time slice. Returns false if it must wait for `onDue`. */
-  #takeTurn(onDue: () => void): boolean {
+  #chargeTimeSlice(onDue: () => void): boolean {
     const { context, tenant, clientId } = this.#deps;
     if (tenant === undefined) return true;
-    const turns = tenantTurnsOf(context.clock);
-    if (!turns.mustWait(tenant) || turns.countOf(tenant) < this.#skippedDeliveriesMax) {
+    const scheduler = tenantTurnsOf(context.clock);
+    if (!scheduler.mustWait(tenant) || scheduler.countOf(tenant) < this.#extendedSliceDeliveriesMax) {
       // Count a message even if it has no receivers. Otherwise all waiting messages would pass in one time slice.
-      turns.count(tenant, 1);
+      scheduler.count(tenant, 1);
       return true;
     }
     const sinceMs = context.clock.now();
@@ -157,10 +157,10 @@ export class MessageThrottle {
       if (context.clock.now() - sinceMs >= reportedWaitMs) {
         context.reports.add('throttled', clientId, tenantThrottledReason);
       }
-      turns.count(tenant, 1);
+      scheduler.count(tenant, 1);
       onDue();
     };
-    this.#pause = { untilMs: sinceMs, cancel: turns.wait(tenant, resume), pass: resume };
+    this.#pause = { untilMs: sinceMs, cancel: scheduler.wait(tenant, resume), resumeEarly: resume };
     return false;
   }
 }

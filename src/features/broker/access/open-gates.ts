@@ -53,45 +53,45 @@ export async function openGates(
   };
   const shared = { clock, logger, counters, revocations, connectsPerMinuteMax, clientIds, sharedGroups };
   // The path is undefined if the gate has no ACL file, or if an authorizer shares the decisions with that file.
-  const gates = new Map<ClientGate, string | undefined>();
-  const logins = new Map<ResolvedLogin, Login>();
+  const aclFileByGate = new Map<ClientGate, string | undefined>();
+  const openedLogins = new Map<ResolvedLogin, Login>();
   const authorizers = new Map<ListenerAccess['authorizer'], Authorizer>();
   let acls: WatchedAcls | undefined;
   for (const { access } of settings.listeners) {
     const { aclFile, authorizer, authMethods, ignoresNames } = access;
-    const kinds = access.logins.flatMap((login) => (typeof login === 'function' ? [] : login.kind));
+    const loginKinds = access.logins.flatMap((login) => (typeof login === 'function' ? [] : login.kind));
     for (const login of access.logins) {
       // In a token login, a device sends its access token as user name. It is opened again for each listener, because
       // the permissions that it grants depend on the listener's other logins.
       const isTokenLogin = typeof login !== 'function' && tokenKinds.includes(login.kind);
-      if (isTokenLogin || !logins.has(login)) logins.set(login, await openLogin(login, deps, kinds));
+      if (isTokenLogin || !openedLogins.has(login)) openedLogins.set(login, await openLogin(login, deps, loginKinds));
     }
     if (authorizer !== undefined && !authorizers.has(authorizer)) {
       authorizers.set(authorizer, await openHttpAuthorizer(authorizer, deps));
     }
     // The ACL code is imported on demand, because it needs a large library for the regular expressions in ACL files.
     if (aclFile !== undefined) {
-      acls ??= new (await import('./watched-acls.js')).WatchedAcls({ files, findBroker, gates });
+      acls ??= new (await import('./watched-acls.js')).WatchedAcls({ files, findBroker, gates: aclFileByGate });
     }
     const gate = new ClientGate({
       ...shared,
       isTenant: (name) => parts.access.findTenant(name) !== undefined,
-      guesses: guessesOf(node),
+      failedLoginLimit: guessesOf(node),
       mayBeToken,
       findsSecretsByUser: authMethods === undefined && access.logins.every(findsSecretByUser),
       // All gates share the deny list and the reconnect counts of the first one.
-      sibling: gates.keys().next().value,
-      logins: access.logins.flatMap((login) => logins.get(login) ?? []),
+      sibling: aclFileByGate.keys().next().value,
+      logins: access.logins.flatMap((login) => openedLogins.get(login) ?? []),
       hooks: new Set(access.logins.filter((login) => isHook(node, login))),
       authMethods,
       ignoresNames,
       defaultPermissions: aclFile === undefined ? undefined : await acls?.open(aclFile),
       authorizer: authorizers.get(authorizer),
     });
-    gates.set(gate, authorizer === undefined ? aclFile : undefined);
+    aclFileByGate.set(gate, authorizer === undefined ? aclFile : undefined);
   }
   warnOfLoginsWithoutRules(settings.listeners, logger);
-  return [...gates.keys()];
+  return [...aclFileByGate.keys()];
 }
 
 function findsSecretByUser(login: ResolvedLogin): boolean {
@@ -118,12 +118,12 @@ function createTokenTest(
 }
 
 function warnOfLoginsWithoutRules(listeners: BrokerSettings['listeners'], logger: Logger): void {
-  const unlimited = listeners.flatMap(({ access: { aclFile, authorizer, logins, ignoresNames } }) =>
+  const unrestrictedLogins = listeners.flatMap(({ access: { aclFile, authorizer, logins, ignoresNames } }) =>
     (aclFile ?? authorizer) === undefined && !ignoresNames ? logins.flatMap(describeWithoutRules) : [],
   );
-  if (unlimited.length === 0) return;
+  if (unrestrictedLogins.length === 0) return;
   logger.warn('clients of these MQTT logins may use every topic; give an ACL file or an authorizer', {
-    logins: [...new Set(unlimited)].join(', '),
+    logins: [...new Set(unrestrictedLogins)].join(', '),
   });
 }
 

@@ -48,7 +48,7 @@ export class WatchedAcls {
     let file = readAclFile('');
     const current = (): AclFile => file;
     const permissions: AclPermissions = (client) => aclFileToPermissions(current, client);
-    const read = (text: string): void => {
+    const onFileChanged = (text: string): void => {
       const before = file;
       file = readAclFile(text);
       findBroker()?.endStored('will', findLostWills(before, file));
@@ -59,12 +59,12 @@ export class WatchedAcls {
         { why: 'its rights have changed', keepsSessions: true },
       );
     };
-    // `read` runs on every change. The second callback runs only once the file has stopped changing, and only it ends
+    // `onFileChanged` runs on every change. The second callback runs only once the file has stopped changing, and only it ends
     // sessions. That deletes their messages for good, so it must not happen because of a half-written file.
     let stableFile = file;
-    await files.watch([path], read, () => {
-      const hasLost = findLostFilters(stableFile, file);
-      findBroker()?.endStored('session', (session) => hasLost(session) && !this.#fitsSomeListener(session));
+    await files.watch([path], onFileChanged, () => {
+      const hasForbiddenFilter = findLostFilters(stableFile, file);
+      findBroker()?.endStored('session', (session) => hasForbiddenFilter(session) && !this.#fitsSomeListener(session));
       stableFile = file;
     });
     this.#byPath.set(path, permissions);

@@ -10,7 +10,7 @@ import type { LoginQueue, PendingLogin } from './login-queue.js';
  * and swaps them at a short interval, the rotation. Starting more would make handshakes pile up there and share its
  * time until all of them time out.
  */
-const passesPerRotation = handshakesReadMax - 2;
+const startsPerRotation = handshakesReadMax - 2;
 const crowdedCheckMs = 20;
 /** The size of one TLS record. Reading pauses if a waiting connection sends more. */
 const helloBytesMax = 16_384;
@@ -31,7 +31,7 @@ export function createAdmissionLayer(
   const waiting = logins.createHandshakeQueue();
   let startedInRotation = 0;
   const schedule = (): void => alarm.set(clock.now() + (logins.isCrowded ? crowdedCheckMs : handshakeRotationMs));
-  const mayPass = (): boolean => startedInRotation < passesPerRotation && !logins.isCrowded;
+  const mayPass = (): boolean => startedInRotation < startsPerRotation && !logins.isCrowded;
   const alarm = new Alarm(clock, () => {
     for (startedInRotation = 0; waiting.size > 0 && mayPass(); startedInRotation += 1) {
       waiting.take(clock.now())?.begin();

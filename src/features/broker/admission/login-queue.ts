@@ -152,7 +152,7 @@ export class LoginQueue {
    * Records that a connected client's message has begun to wait. During a stall no message finishes, so only arrivals
    * reveal the backlog.
    */
-  noteArrival(nowMs: number): void {
+  noteMessageArrived(nowMs: number): void {
     if (this.#arrivalCount === 0) this.#firstArrivalMs = nowMs;
     this.#arrivalCount += 1;
     const isStalled = this.#arrivalCount > messageSample && nowMs - this.#firstArrivalMs > messageWaitMsMax;
@@ -163,7 +163,7 @@ export class LoginQueue {
    * Records that a connected client's message has been processed. Connected clients have priority, so only a few logins
    * run while their messages are late.
    */
-  noteOutcome(arrivedAtMs: number): void {
+  noteMessageFinished(arrivedAtMs: number): void {
     const now = this.#clock.now();
     this.#messageWaitMs += (now - arrivedAtMs - this.#messageWaitMs) / messageSample;
     this.#arrivalCount = 0;

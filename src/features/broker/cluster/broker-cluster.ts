@@ -43,19 +43,19 @@ import type { SessionReplication } from './session-replication.js';
 import { SlotOutbox } from './slot-outbox.js';
 
 export interface BrokerClusterDeps {
-  readonly users: SlotHost['users'];
+  readonly users: SlotHost['quotaAccounting'];
   readonly clock: Clock;
   readonly random: Random;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
   /** How sessions are replicated. Strict sessions never have two owners, and need a second broker. */
-  readonly keeping: SessionReplication;
+  readonly replication: SessionReplication;
   readonly counters: BrokerCounters;
   readonly reports: ClientReports;
   readonly placement: Placement;
   readonly links: BrokerLinks;
   /** The node's health warnings. */
-  readonly concerns: NodeHealth;
+  readonly health: NodeHealth;
   readonly otherNodes: OtherNodes;
 }
 
@@ -99,10 +99,10 @@ export class BrokerCluster {
   readonly outbox: SlotOutbox;
   readonly notices: NodeNotices;
   /** Tracks absent nodes that may have sessions of this node's slots. */
-  readonly missing: MissingNodes;
+  readonly missingNodes: MissingNodes;
   /** Backpressure: the topics whose messages must not be acknowledged now, because some node cannot queue them. */
   readonly held: HeldTopics;
-  readonly revoked: RevokedSessions;
+  readonly revokedSessions: RevokedSessions;
   /** Waits until the will of a client's previous connection is published. */
   readonly wills: EffectWaits;
   /** Waits until the QoS 2 messages that a client's slot has stored are published. */
@@ -114,14 +114,14 @@ export class BrokerCluster {
   readonly #deps: BrokerClusterDeps;
   readonly #handlers: ClusterHandlers;
   /** Random id of this broker instance, which prefixes the ids that it generates. */
-  readonly #source: string;
+  readonly #instanceId: string;
   readonly #slots: OwnedSlots;
   /** The slots with a check in flight. The value is true if another check must follow. */
-  readonly #checks = new Map<number, boolean>();
+  readonly #needsRecheckBySlot = new Map<number, boolean>();
   /**
    * The last broadcast of each slot's route, so that callers with the same version of the route share one broadcast.
    */
-  readonly #broadcasts = new Map<number, { readonly stamp: number; readonly known: Promise<void> }>();
+  readonly #broadcasts = new Map<number, { readonly version: number; readonly delivered: Promise<void> }>();
   readonly #ticker: Ticker;
   #tickedAt: number;
   /** Time of the first tick of the current stall, in which no client can get its session. */
@@ -138,38 +138,38 @@ export class BrokerCluster {
     this.#ticker = new Ticker(clock, { tickMs, tick: () => this.#tick(), idlePeriodMs: () => this.#findIdleDelay() });
     const wake = (): void => this.#ticker.wake();
     const source = `${random.below(0x1_0000_0000).toString(36)}${random.below(0x1_0000_0000).toString(36)}`;
-    this.#source = source;
+    this.#instanceId = source;
     this.allSlots = Array.from({ length: limits.slots }, (_, slot) => slot);
     const peers = new BrokerPeers(links, clock, (request, node) => this.#serve(request, node), wake);
     this.peers = peers;
-    this.missing = new MissingNodes({ ...deps, peers });
+    this.missingNodes = new MissingNodes({ ...deps, peers });
     // `tried` lists the clients that the message was offered to. The last one is its current recipient.
     const onDropped = ({ tried }: DirectNotice): void =>
       deps.reports.add('droppedFull', tried.at(-1) ?? '', 'too many messages wait for the node of its connection');
     this.notices = new NodeNotices({ clock, peers, source, onDropped, onNotice: (notice) => this.#onNotice(notice) });
     const runJob = (job: JobRecord): Promise<void> => this.ready.then(() => handlers.runJob(job));
-    this.revoked = new RevokedSessions(links.self.name, clock, wake);
+    this.revokedSessions = new RevokedSessions(links.self.name, clock, wake);
     this.#slots = new OwnedSlots({
       ...deps,
       host: this.#createHost(),
       notices: this.notices,
       offline: new OfflineEvents(clock, peers),
-      missing: this.missing,
-      revoked: this.revoked,
+      missing: this.missingNodes,
+      revoked: this.revokedSessions,
       runJob,
       onMoved: wake,
       onServed: () => {
         wake();
-        this.held.review();
+        this.held.update();
       },
     });
-    const isCrowded = (): boolean => this.missing.isCrowded;
-    const isStrict = (): boolean => this.#slots.role.isStrict;
+    const isCrowded = (): boolean => this.missingNodes.isBufferFull;
+    const isStrict = (): boolean => this.#slots.placedRole.isStrict;
     this.held = new HeldTopics({
       ...deps,
       peers,
-      isCrowded,
-      isStrict,
+      isMissingBufferFull: isCrowded,
+      isReplicated: isStrict,
       isStoreFull: ({ journal }) => journal.isStoreFull,
       slots: () => this.#slots.served(),
     });
@@ -178,7 +178,7 @@ export class BrokerCluster {
     const keys = new Map<number, string>();
     for (let key = 0; keys.size < limits.slots; key += 1) keys.set(this.slotOf(String(key)), String(key));
     const findOwner = (slot: number): string | undefined => placement.explain('mqtt', keys.get(slot) ?? '').owner;
-    this.outbox = new SlotOutbox({ clock, peers, source, counters, findOwner });
+    this.outbox = new SlotOutbox({ clock, peers, instanceId: source, counters, findOwner });
     this.retainedWrites = new RetainedWrites(clock, peers);
     const createWaits = (effect: Effect): EffectWaits =>
       new EffectWaits({
@@ -214,16 +214,16 @@ export class BrokerCluster {
     this.peers.others = others;
     if (isSame) return;
     this.#ticker.wake();
-    this.missing.onBrokers();
+    this.missingNodes.onBrokers();
     this.#slots.onBrokers();
     for (const node of added) {
-      for (const slot of this.#slots.role.owned()) this.notices.send(node, { kind: 'moved', slot });
+      for (const slot of this.#slots.placedRole.owned()) this.notices.send(node, { kind: 'moved', slot });
     }
     this.#checkAll();
   }
 
   slotOf(key: string): number {
-    return this.#slots.role.slotOf(key);
+    return this.#slots.placedRole.slotOf(key);
   }
 
   /** Sends a command to the slot of a client id or a topic. */
@@ -234,25 +234,25 @@ export class BrokerCluster {
   /** Returns an id that is unique in the cluster. */
   nextId(): string {
     this.#idCounter += 1;
-    return `${this.#source}-${this.#idCounter.toString(36)}`;
+    return `${this.#instanceId}-${this.#idCounter.toString(36)}`;
   }
 
   /** Returns the slots that must get a QoS 1 or 2 message on this topic. */
   findSlots(topic: string, now: number): readonly number[] {
-    if (now - this.#tickedAt > pauseMs) this.#onPause(now);
+    if (now - this.#tickedAt > processPauseMs) this.#onPause(now);
     return this.routes.findSlots(topic);
   }
 
   /** Broadcasts a route, and resolves when every broker knows it. */
   broadcastRoute(route: SlotRoute): Promise<void> {
     const last = this.#broadcasts.get(route.slot);
-    if (last?.stamp === route.stamp) return last.known;
-    const known = this.notices.sendToAll({ kind: 'route', route });
-    this.#broadcasts.set(route.slot, { stamp: route.stamp, known });
-    return known;
+    if (last?.version === route.stamp) return last.delivered;
+    const delivered = this.notices.sendToAll({ kind: 'route', route });
+    this.#broadcasts.set(route.slot, { version: route.stamp, delivered });
+    return delivered;
   }
 
-  get slots(): Pick<OwnedSlots, 'role' | 'change'> {
+  get slots(): Pick<OwnedSlots, 'placedRole' | 'change'> {
     return this.#slots;
   }
 
@@ -274,13 +274,13 @@ export class BrokerCluster {
 
   /** Hands the slots of this node over to other brokers. This node can still reach all slots afterwards. */
   leave(): Promise<void> {
-    return this.#slots.role.leave();
+    return this.#slots.placedRole.leave();
   }
 
   /** Stops the timers and queues. Call it after `leave`. */
   stop(): void {
     this.#ticker.stop();
-    this.missing.stop();
+    this.missingNodes.stop();
     this.peers.stop();
     this.outbox.stop();
     this.notices.tick();
@@ -290,26 +290,26 @@ export class BrokerCluster {
   #createHost(): SlotHost {
     const { limits, counters, users, reports } = this.#deps;
     return {
-      users,
+      quotaAccounting: users,
       limits,
       counters,
       subscribers: new StoredSubscribers(this.#deps.clock),
       writtenBytes: 0,
-      nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#idCounter += 1) }),
-      isStoreFull: (slot) => this.#slots.role.findRoomFault?.(slot) !== undefined,
-      isStrict: () => this.#slots.role.isStrict,
-      isWillRevoked: (clientId, record) => this.revoked.isWillRevoked({ clientId, record, session: undefined }),
-      doubtMs: (sinceMs) => uncertaintyMs(this.#deps.clock, sinceMs),
+      createJobId: (slot) => ({ source: `${this.#instanceId}.${slot}`, number: (this.#idCounter += 1) }),
+      isStoreFull: (slot) => this.#slots.placedRole.findRoomFault?.(slot) !== undefined,
+      isStrict: () => this.#slots.placedRole.isStrict,
+      isWillRevoked: (clientId, record) => this.revokedSessions.isWillRevoked({ clientId, record, session: undefined }),
+      clockUncertaintyMs: (sinceMs) => uncertaintyMs(this.#deps.clock, sinceMs),
       dueNowMs: () => dueNowMs(this.#deps.clock),
       majorityMs: () => majorityMs(this.#deps.clock),
       isBroker: (node) => this.peers.isBroker(node),
-      findPresentMs: (node) => this.missing.findPresentMs(node),
-      isLost: (node) => this.missing.isLost(node),
-      mayMissAllReplicas: (awayCount) => this.missing.mayMissReplicas(awayCount),
+      findPresentMs: (node) => this.missingNodes.findPresentMs(node),
+      isLost: (node) => this.missingNodes.isLost(node),
+      mayMissAllReplicas: (awayCount) => this.missingNodes.mayMissReplicas(awayCount),
       findGroups: (topic) => this.routes.findGroups(topic).map(({ text }) => text),
-      hasMember: (shared, except) => this.routes.findGroup(shared)?.hasOtherThan(except) === true,
-      hasConnectedMember: (shared, except) =>
-        this.routes.findGroup(shared)?.connected.some(({ clientId }) => clientId !== except) === true,
+      hasMember: (shared, excludedClientId) => this.routes.findGroup(shared)?.hasOtherThan(excludedClientId) === true,
+      hasConnectedMember: (shared, excludedClientId) =>
+        this.routes.findGroup(shared)?.connected.some(({ clientId }) => clientId !== excludedClientId) === true,
       chooseMember: this.#handlers.chooseMember,
       onDropped: (why, clientId, topic) => reports.drop(why, clientId, topic),
       onRetainRefused: ({ publisher, topic }) =>
@@ -332,11 +332,11 @@ export class BrokerCluster {
   #tick(): void {
     const now = this.#deps.clock.now();
     this.#stalledAt = this.#isStalled() ? (this.#stalledAt ?? now) : undefined;
-    if (now - this.#tickedAt > pauseMs) this.#onPause(now);
+    if (now - this.#tickedAt > processPauseMs) this.#onPause(now);
     this.#tickedAt = now;
     this.#slots.tick(this.#wasIdle ? idleTickMs / tickMs : 1);
     this.#wasIdle = false;
-    this.held.review();
+    this.held.update();
     this.outbox.tick();
     this.notices.tick();
   }
@@ -348,13 +348,13 @@ export class BrokerCluster {
    */
   #isStalled(): boolean {
     const isSecondReplicaMissing =
-      this.#deps.keeping.strict && this.#slots.role.isStrict && this.peers.others.size === 0;
-    return !this.isReady || isSecondReplicaMissing || this.#checks.size === this.allSlots.length;
+      this.#deps.replication.strict && this.#slots.placedRole.isStrict && this.peers.others.size === 0;
+    return !this.isReady || isSecondReplicaMissing || this.#needsRecheckBySlot.size === this.allSlots.length;
   }
 
   /** Returns the longer delay until the next tick if there is nothing to do, or else `undefined`. */
   #findIdleDelay(): number | undefined {
-    const isIdle = this.outbox.isEmpty && this.held.isIdle && this.revoked.isIdle;
+    const isIdle = this.outbox.isEmpty && this.held.isIdle && this.revokedSessions.isIdle;
     this.#wasIdle = isIdle && this.#slots.dueMs > this.#deps.clock.wallMs() + idleTickMs;
     return this.#wasIdle ? idleTickMs : undefined;
   }
@@ -413,12 +413,12 @@ export class BrokerCluster {
     this.routes.markUncertain(slot);
     this.outbox.onMoved(slot);
     // If a check is already in flight, only mark it, so that another one follows when its response arrives.
-    const isRunning = this.#checks.has(slot);
-    this.#checks.set(slot, isRunning);
+    const isRunning = this.#needsRecheckBySlot.has(slot);
+    this.#needsRecheckBySlot.set(slot, isRunning);
     if (isRunning) return;
     this.outbox.post([slot], { kind: 'check', connections: this.#handlers.connectionsOf(slot) }, (response) => {
-      const isOutdated = this.#checks.get(slot) === true;
-      this.#checks.delete(slot);
+      const isOutdated = this.#needsRecheckBySlot.get(slot) === true;
+      this.#needsRecheckBySlot.delete(slot);
       if (response.kind !== 'checked') return;
       this.routes.set(response.route);
       for (const connection of response.unknown) this.#handlers.onUnknown(connection);
@@ -434,4 +434,4 @@ export class BrokerCluster {
 const tickMs = 100;
 const idleTickMs = 500;
 /** A gap between ticks above this counts as a pause. A shorter one never gets a node removed from the cluster. */
-const pauseMs = 2000;
+const processPauseMs = 2000;

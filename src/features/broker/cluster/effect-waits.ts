@@ -25,7 +25,7 @@ interface Wait {
   readonly clientId: string;
   readonly deadlineAt: number;
   /** Number of polls that have not found the effect done, for the backoff. */
-  pauses: number;
+  failedPolls: number;
   /** Undefined once the wait has ended. */
   onEnd: ((isDone: boolean) => void) | undefined;
 }
@@ -57,7 +57,7 @@ export class EffectWaits {
       onEnd(true);
       return undefined;
     }
-    const wait = { clientId, deadlineAt: clock.now() + waitMsMax, pauses: 0, onEnd };
+    const wait = { clientId, deadlineAt: clock.now() + waitMsMax, failedPolls: 0, onEnd };
     this.#schedule(wait);
     return () => end(wait, false);
   }
@@ -94,10 +94,10 @@ export class EffectWaits {
     const { clock } = this.#deps;
     if (clock.now() >= wait.deadlineAt) end(wait, false);
     if (wait.onEnd === undefined) return;
-    wait.pauses += 1;
+    wait.failedPolls += 1;
     // Retries after an error are limited by a budget that protects an overloaded node. An unfinished effect is no sign
     // of overload, so no error is passed (`undefined`), and the budget is not charged.
-    const pauseMs = retryPauseMs(clock, { budget: 'effects', pause: backoff }, undefined, wait.pauses);
+    const pauseMs = retryPauseMs(clock, { budget: 'effects', pause: backoff }, undefined, wait.failedPolls);
     clock.setTimer(after(clock.now(), pauseMs), () => this.#schedule(wait));
   }
 }

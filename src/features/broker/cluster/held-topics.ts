@@ -21,12 +21,12 @@ export interface HeldTopicsDeps {
   readonly isStoreFull?: (slot: BrokerSlot) => boolean;
   readonly clock: Clock;
   readonly peers: BrokerPeers;
-  readonly users?: SlotHost['users'];
+  readonly users?: SlotHost['quotaAccounting'];
   readonly limits: SessionLimits;
   /** Whether a slot of this node buffers messages for sessions on absent nodes, and that buffer is full. */
-  readonly isCrowded: () => boolean;
+  readonly isMissingBufferFull: () => boolean;
   /** Whether replication is on. */
-  readonly isStrict: () => boolean;
+  readonly isReplicated: () => boolean;
   readonly slots: () => Iterable<BrokerSlot>;
 }
 
@@ -52,7 +52,7 @@ export class HeldTopics {
   /** The hold that this node announced last. */
   #announcedHold = noHold;
   /** How much of this node's heap the queues used at the last review. `light` needs no backpressure. */
-  #state: QueueState = 'light';
+  #heapPressure: QueueState = 'light';
   #renewAtMs = 0;
   #hasFullStore = false;
   #nextStoreCheckMs = 0;
@@ -63,7 +63,7 @@ export class HeldTopics {
 
   /** True while no node has a hold, and the heap of this one has capacity. */
   get isIdle(): boolean {
-    return this.#announcedHold === noHold && this.#holds.size === 0 && this.#state === 'light';
+    return this.#announcedHold === noHold && this.#holds.size === 0 && this.#heapPressure === 'light';
   }
 
   /** True if, on any node, the buffer of messages for the sessions of absent nodes is full. */
@@ -75,10 +75,10 @@ export class HeldTopics {
   has(topic: string, owner: string): boolean {
     if (this.#holds.size === 0) return false;
     const recipient = findRecipient(topic, false);
-    const name = recipient === undefined ? topic : recipientToTopic(recipient);
+    const topicToMatch = recipient === undefined ? topic : recipientToTopic(recipient);
     return [...this.#holds.values()].some(
       ({ filters, owners }) =>
-        owners?.includes(owner) !== false && filters.some((filter) => matchesFilter(filter, name)),
+        owners?.includes(owner) !== false && filters.some((filter) => matchesFilter(filter, topicToMatch)),
     );
   }
 
@@ -91,20 +91,20 @@ export class HeldTopics {
    * Updates this node's hold. Call it after the slots have accepted messages, and periodically. It is cheap while there
    * is capacity.
    */
-  review(): void {
+  update(): void {
     const { clock, users } = this.#deps;
-    const isCrowded = this.#deps.isCrowded();
+    const isCrowded = this.#deps.isMissingBufferFull();
     this.#checkStores();
     const state = users?.usage.findQueueState() ?? 'light';
     const isShortOfSpace = state !== 'light' || this.#hasFullStore;
     if (!isCrowded && !isShortOfSpace && this.isIdle) return;
     const nowMs = clock.now();
-    const isSame = isCrowded === this.#announcedHold.isCrowded && state === this.#state;
+    const isSame = isCrowded === this.#announcedHold.isCrowded && state === this.#heapPressure;
     if (isSame && nowMs < this.#renewAtMs) return;
     this.#renewAtMs = nowMs + renewMs;
-    this.#state = state;
+    this.#heapPressure = state;
     for (const [node, { untilMs }] of this.#holds) if (untilMs <= nowMs) this.#holds.delete(node);
-    this.#announce({ ...(isShortOfSpace ? this.#findHeavyQueues() : noHold), isCrowded });
+    this.#announce({ ...(isShortOfSpace ? this.#findTopicsToHold() : noHold), isCrowded });
   }
 
   #checkStores(): void {
@@ -130,21 +130,21 @@ export class HeldTopics {
    * Finds the persistent sessions whose queues are too large or whose store is full. Returns the filters that bring
    * them messages, including direct messages to their client ids, and their quota owners.
    */
-  #findHeavyQueues(): Omit<Hold, 'isCrowded'> {
-    const [filters, recipients, owners] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  #findTopicsToHold(): Omit<Hold, 'isCrowded'> {
+    const [filters, directTopics, owners] = [new Set<string>(), new Set<string>(), new Set<string>()];
     for (const slot of this.#deps.slots()) {
       const isFull = this.#isFull(slot);
       // `holding` is the session's resource account, and `payer.owner` the user or tenant that is charged for it.
       for (const { clientId, record, session, holding } of slot.clients.all.values()) {
         if (!record.isStored || (!isFull && holding?.usage.hasHeavyQueues(holding.payer.owner) !== true)) continue;
         if (holding !== undefined) owners.add(holding.payer.owner);
-        recipients.add(recipientToTopic(clientId));
+        directTopics.add(recipientToTopic(clientId));
         for (const { filter, qos } of session?.subscriptions.values() ?? []) if (qos > 0) filters.add(filter);
       }
     }
     const isForAll = this.#hasFullStore || (owners.size > 0 && this.#holdsOtherOwners());
     return {
-      filters: [...widenFilters(filters), ...widenFilters(recipients)],
+      filters: [...widenFilters(filters), ...widenFilters(directTopics)],
       owners: isForAll ? undefined : [...owners],
     };
   }
@@ -156,8 +156,10 @@ export class HeldTopics {
    * messages.
    */
   #holdsOtherOwners(): boolean {
-    const { users, limits, isStrict } = this.#deps;
-    return this.#state === 'full' && users?.usage.mustOtherPublishersWait(isStrict() || isLossless(limits)) === true;
+    const { users, limits, isReplicated: isStrict } = this.#deps;
+    return (
+      this.#heapPressure === 'full' && users?.usage.mustOtherPublishersWait(isStrict() || isLossless(limits)) === true
+    );
   }
 }
 

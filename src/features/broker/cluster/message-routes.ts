@@ -36,7 +36,7 @@ export interface MessageRoutesDeps {
  * retains it, and shared subscriptions. A direct message, whose topic names one client, goes only to that client.
  *
  * A _slot_ is a partition of the cluster's sessions and retained messages, owned by one broker. A message comes from a
- * client (`publish`), from application code on the bus (`takeFromBus`), or from a _job_ (`runJob`). A job is work that
+ * client (`publish`), from application code on the bus (`routeFromBus`), or from a _job_ (`runJob`). A job is work that
  * a slot has stored, such as a will or an acknowledged QoS 2 message. It may run again after a failover, so its
  * `Serial` is passed along for deduplication.
  *
@@ -61,7 +61,7 @@ export class MessageRoutes {
   }
 
   /** Routes a message that a program has published on the bus. */
-  async takeFromBus(message: Message): Promise<void> {
+  async routeFromBus(message: Message): Promise<void> {
     const recipient = this.#deps.direct.findRecipient(message);
     const code = await (recipient === undefined
       ? this.#routeToSlots(message, undefined)
@@ -150,7 +150,7 @@ export class MessageRoutes {
   }
 
   /**
-   * Once the slots have stored a message, routes it to the shared subscriptions that became known meanwhile. `served`
+   * Once the slots have stored a message, routes it to the shared subscriptions that became known meanwhile. `alreadyRouted`
    * are those that already have it.
    *
    * This covers the return of an absent node whose sessions have a shared subscription. The slot stops buffering
@@ -158,11 +158,15 @@ export class MessageRoutes {
    * before, and the message would reach no member. The slot confirms only after all brokers know the restored
    * subscriptions, so a second lookup finds them.
    */
-  async #routeToLateGroups(message: Message, served: readonly SharedGroup[], stored: Promise<number>): Promise<number> {
+  async #routeToLateGroups(
+    message: Message,
+    alreadyRouted: readonly SharedGroup[],
+    stored: Promise<number>,
+  ): Promise<number> {
     const { cluster, shared } = this.#deps;
     let outcome: Outcome = await stored;
     for (const { text } of cluster.routes.findGroups(message.topic)) {
-      if (served.some((group) => group.text === text)) continue;
+      if (alreadyRouted.some((group) => group.text === text)) continue;
       outcome = joinOutcomes(outcome, shared.route(text, message, none));
     }
     return outcome;

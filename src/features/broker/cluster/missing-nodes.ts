@@ -14,9 +14,9 @@ export interface MissingNodesDeps {
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
   /** How sessions are replicated. */
-  readonly keeping: SessionReplication;
+  readonly replication: SessionReplication;
   /** The node's health warnings, which `scalebus status` shows. */
-  readonly concerns: NodeHealth;
+  readonly health: NodeHealth;
   readonly peers: BrokerPeers;
   readonly otherNodes: OtherNodes;
 }
@@ -27,14 +27,14 @@ export interface MissingNodesDeps {
  * Sessions and retained messages are partitioned into _slots_. Without strict replication, this node may take a slot
  * over while all nodes with its latest records are absent. The slot then has a _gap_: it buffers messages for the
  * sessions that it cannot know, up to `missingQueueMax`, until those nodes return. `OwnedSlots` calls `findAbsence`
- * when it loads a slot, and `report` on each tick.
+ * when it loads a slot, and `update` on each tick.
  */
 export class MissingNodes {
   /**
    * True if a slot of this node still waits for absent nodes, and cannot buffer more messages for their sessions.
    * Clients' messages at QoS 1 and 2 MUST NOT be acknowledged then.
    */
-  isCrowded = false;
+  isBufferFull = false;
   readonly #deps: MissingNodesDeps;
   readonly #startedAt: number;
   /** When each present broker joined. */
@@ -60,7 +60,7 @@ export class MissingNodes {
 
   stop(): void {
     this.#unwatch();
-    this.report([]);
+    this.update([]);
   }
 
   isLost(node: string): boolean {
@@ -72,7 +72,7 @@ export class MissingNodes {
    * node is enough, because that node may have run alone too, and stored sessions that were never replicated.
    */
   mayMissReplicas(awayCount: number): boolean {
-    const { keeping, peers } = this.#deps;
+    const { replication: keeping, peers } = this.#deps;
     // Two absent nodes are enough even with three replicas, because the third may lag behind.
     return awayCount >= Math.min(keeping.copies, 2, peers.others.size + 1);
   }
@@ -118,8 +118,8 @@ export class MissingNodes {
     this.onBrokers();
     // A partial slot may lack records that a departed node had, but it is not known which node. Placement may have
     // noticed the departure before the list of brokers has, so the brokers that still seem present are candidates too.
-    const recent = role.isPartial(slot) ? [...this.#leftAt.keys(), ...this.#joinedAt.keys()] : [];
-    const nodes = [...new Set([...absentSinceStart, ...recent])];
+    const possibleHolders = role.isPartial(slot) ? [...this.#leftAt.keys(), ...this.#joinedAt.keys()] : [];
+    const nodes = [...new Set([...absentSinceStart, ...possibleHolders])];
     this.#beganEmpty ??= nodes.length === 0 && this.#joinedAt.size === 0 && isEmpty(role);
     // A node that starts without records cannot know whether the seed nodes that it has not met have some.
     if (this.#beganEmpty && uptimeMs < takeoverMs && this.#deps.otherNodes.hasMissingSeeds()) nodes.push(unknownSeeds);
@@ -130,9 +130,9 @@ export class MissingNodes {
     return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
   }
 
-  /** Updates `isCrowded` and the warnings, given the slots of this node that have open gaps. */
-  report(slots: readonly SlotGaps[]): void {
-    this.isCrowded = slots.some(({ isCrowded }) => isCrowded);
+  /** Updates `isBufferFull` and the warnings, given the slots of this node that have open gaps. */
+  update(slots: readonly SlotGaps[]): void {
+    this.isBufferFull = slots.some(({ isCrowded }) => isCrowded);
     const awaited = new Set(slots.flatMap((slot) => slot.nodes));
     // A node that has returned still counts as absent for `mergedMs`, the time to merge its records.
     const away = [...awaited].filter((node) => this.findPresentMs(node) < mergedMs).toSorted();
@@ -158,11 +158,11 @@ export class MissingNodes {
     const lost = away.filter((node) => this.isLost(node));
     if (lost.every((node) => this.#reportedLost.has(node))) return;
     for (const node of lost) this.#reportedLost.add(node);
-    const retainedCount = Math.max(...slots.map((slot) => slot.bufferedCount));
+    const bufferedCount = Math.max(...slots.map((slot) => slot.bufferedCount));
     this.#raise({
       subject: `${subject} of lost nodes`,
       kind: 'lost',
-      message: `the sessions and retained messages that only ${lost.join(', ')} had are given up, with up to ${retainedCount} messages that were kept for them`,
+      message: `the sessions and retained messages that only ${lost.join(', ')} had are given up, with up to ${bufferedCount} messages that were kept for them`,
       remedy: 'let their clients subscribe again, and publish the retained messages again',
     });
   }
@@ -173,20 +173,20 @@ export class MissingNodes {
   }
 
   #raise(warning: Concern): () => void {
-    const { concerns, log } = this.#deps;
+    const { health: concerns, log } = this.#deps;
     log.warn('stored MQTT sessions may be missing', { state: warning.message, remedy: warning.remedy });
     return concerns.raise({ ...warning, check: 'broker' });
   }
 
   #findWarning(slots: readonly SlotGaps[], cause: string, mayMissReplicas: boolean): Concern | undefined {
     if (slots.some(({ holdsClients }) => holdsClients)) {
-      const publishers = this.isCrowded ? ', and so do publishers at QoS 1 and 2' : '';
+      const publishers = this.isBufferFull ? ', and so do publishers at QoS 1 and 2' : '';
       const message = `${cause}; clients that ask for an unknown session wait${publishers}`;
       const remedy =
         'start these nodes; without them the broker gives new sessions after restoreWait, or after scalebus lose NAME';
       return { subject, kind: 'stopped', message, remedy };
     }
-    if (this.isCrowded) {
+    if (this.isBufferFull) {
       const message = `${cause}; missingQueueMax messages are kept for them, so publishers at QoS 1 and 2 wait`;
       const alone = 'start a second node; in a new cluster that stays alone, remove the seeds or set restoreWait to 0';
       const remedy = this.#deps.peers.others.size === 0 ? alone : 'start these nodes';

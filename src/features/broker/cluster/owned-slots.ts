@@ -23,7 +23,7 @@ import { slotFormat } from '../machine/slot/layout.js';
 import { type JobRecord, keyPrefixes, mergeRecords } from '../machine/slot/records.js';
 import type { SlotGaps } from '../machine/slot/slot-gaps.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
-import { changesToWrites, findEndedClient, findSender, type SlotEffects } from '../machine/slot/slot-journal.js';
+import { changesToWrites, findEndedClient, findQos2Sender, type SlotEffects } from '../machine/slot/slot-journal.js';
 import { readSlots } from '../machine/slot/slot-lists.js';
 import { loadStepsPerSlice } from '../machine/slot/slot-records.js';
 import type { PlacedRole, Placement } from '../../../state/placement/api.js';
@@ -42,7 +42,7 @@ export interface OwnedSlotsDeps {
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
   /** How the slots are replicated. */
-  readonly keeping: SessionReplication;
+  readonly replication: SessionReplication;
   readonly counters: BrokerCounters;
   readonly placement: Placement;
   readonly host: SlotHost;
@@ -115,7 +115,7 @@ interface OwnedSlot {
  */
 export class OwnedSlots {
   /** This node's membership in placement, through which it reads and writes the records of its slots. */
-  readonly role: PlacedRole;
+  readonly placedRole: PlacedRole;
   /** Wall time before which no tick has work, as computed by the last tick. */
   dueMs = 0;
   readonly #deps: OwnedSlotsDeps;
@@ -129,12 +129,12 @@ export class OwnedSlots {
   /** Slots in `#loading` that are fully read and wait for the lease, without which this node may not write. */
   readonly #loaded = new Map<number, BrokerSlot>();
   /** Runs the loads that take several turns. */
-  readonly #slices: SliceQueue;
+  readonly #loadQueue: SliceQueue;
   /**
-   * Schedules the later parts of long requests. It is separate from `#slices`, so that requests do not wait for a slot
+   * Schedules the later parts of long requests. It is separate from `#loadQueue`, so that requests do not wait for a slot
    * to load.
    */
-  readonly #turns: SliceQueue;
+  readonly #requestQueue: SliceQueue;
   /** Limits the load steps per turn. All slots share it, because many can arrive in the same turn. */
   readonly #loadBudget: TurnBudget;
   /**
@@ -150,14 +150,14 @@ export class OwnedSlots {
   constructor(deps: OwnedSlotsDeps) {
     const { placement, limits, clock, notices } = deps;
     this.#deps = deps;
-    this.#slices = new SliceQueue(clock);
-    this.#turns = new SliceQueue(clock);
+    this.#loadQueue = new SliceQueue(clock);
+    this.#requestQueue = new SliceQueue(clock);
     this.#loadBudget = new TurnBudget(clock, loadStepsPerSlice);
-    this.role = placement.join({
+    this.placedRole = placement.join({
       name: 'mqtt',
       format: slotFormat,
       slots: limits.slots,
-      ...deps.keeping,
+      ...deps.replication,
       merge: mergeRecords,
       isShared: (key) => key.startsWith(keyPrefixes.message),
       handle: () => {
@@ -182,7 +182,7 @@ export class OwnedSlots {
     return serveInParts(request, {
       serve: (part) => this.#servePart(part, node),
       isCurrent: (owned) => this.#findServable(owned.index) === owned,
-      awaitTurn: () => this.#turns.awaitTurn(),
+      awaitTurn: () => this.#requestQueue.awaitTurn(),
     });
   }
 
@@ -202,7 +202,7 @@ export class OwnedSlots {
     const confirm = this.#commitSoon(served, request);
     // A slot with a gap buffers messages for the absent sessions. If that buffer is full, publishers must wait, so
     // signal that now instead of at the next tick.
-    if (served.some(({ slot }) => slot.gaps.isCrowded)) this.#deps.missing.isCrowded = true;
+    if (served.some(({ slot }) => slot.gaps.isCrowded)) this.#deps.missing.isBufferFull = true;
     for (let at = 0; at < answers.length; at += 1) {
       const { command, slot } = must(request.commands[at], 'a command for each answer');
       if (command.kind === 'close') this.#deps.offline.onClose(command.clientId, node);
@@ -237,7 +237,7 @@ export class OwnedSlots {
    * Commits in a later turn. A slot that has moved away by then is not confirmed, so the sender resends its commands.
    */
   async #commitLater(served: readonly OwnedSlot[]): Promise<number[]> {
-    await this.#turns.awaitTurn();
+    await this.#requestQueue.awaitTurn();
     const remaining = served.filter((owned) => this.#findServable(owned.index) === owned);
     for (const owned of remaining) this.#commit(owned);
     return whenConfirmed(remaining);
@@ -245,7 +245,7 @@ export class OwnedSlots {
 
   /** The slots that this node may serve now. */
   served(): readonly BrokerSlot[] {
-    return [...this.role.owned()].flatMap((index) => this.#findServable(index)?.slot ?? []);
+    return [...this.placedRole.owned()].flatMap((index) => this.#findServable(index)?.slot ?? []);
   }
 
   /**
@@ -263,7 +263,7 @@ export class OwnedSlots {
    * and the offline event of its previous connection, and "receipts" to the publication of its QoS 2 messages.
    */
   isDone(effect: Effect, clientId: string): boolean {
-    const owned = this.#findServable(this.role.slotOf(clientId));
+    const owned = this.#findServable(this.placedRole.slotOf(clientId));
     if (owned?.hasBegun !== true) return false;
     return !(effect === 'wills' ? owned.endings : owned.receipts).has(clientId);
   }
@@ -282,8 +282,8 @@ export class OwnedSlots {
     this.#visitAllAt = Number.NEGATIVE_INFINITY;
   }
 
-  /** Visits the slots that have changed or are due, and sweeps the next `sweeps` slots. */
-  tick(sweeps = 1): void {
+  /** Visits the slots that have changed or are due, and sweeps the next `sweepCount` slots. */
+  tick(sweepCount = 1): void {
     const { clock, host, revoked } = this.#deps;
     revoked.tick();
     const [now, wallMs] = [clock.now(), clock.wallMs()];
@@ -295,35 +295,35 @@ export class OwnedSlots {
       return now - since >= missingGraceMs;
     };
     for (const index of [...this.#arrived, ...this.#loaded.keys()]) this.#findServable(index);
-    const { slots } = this.role;
-    this.#sweepIndex = (this.#sweepIndex + sweeps) % slots;
+    const { slots } = this.placedRole;
+    this.#sweepIndex = (this.#sweepIndex + sweepCount) % slots;
     let dueMs = Number.POSITIVE_INFINITY;
     const gaps: SlotGaps[] = [];
     const visitsAll = now >= this.#visitAllAt || this.#missingSince.size > 0;
     if (visitsAll) this.#visitAllAt = now + visitAllMs;
     for (const owned of this.#owned.values()) {
-      // True for the `sweeps` slots that end at `#sweepIndex`.
-      const isSwept = (this.#sweepIndex - owned.index + slots) % slots < sweeps;
+      // True for the `sweepCount` slots that end at `#sweepIndex`.
+      const isSwept = (this.#sweepIndex - owned.index + slots) % slots < sweepCount;
       if (visitsAll || isSwept || mayHaveWork(owned, wallMs, revoked.version)) {
         if (owned.slot.gaps.state !== 'closed') gaps.push(owned.slot.gaps);
-        owned.dueMs = this.role.isServing(owned.index) ? this.#visit(owned, wallMs, isNodeLost, isSwept) : 0;
+        owned.dueMs = this.placedRole.isServing(owned.index) ? this.#visit(owned, wallMs, isNodeLost, isSwept) : 0;
       }
       dueMs = Math.min(dueMs, owned.dueMs);
     }
     // 0 keeps the ticks running while anything is loading or waits for an absent node.
     this.dueMs = this.#arrived.size + this.#loading.size + gaps.length + missingSince.size > 0 ? 0 : dueMs;
     this.#missingSince = missingSince;
-    this.#deps.missing.report(gaps);
+    this.#deps.missing.update(gaps);
   }
 
   /** Runs the timeouts of a slot and commits the result. Returns the new `dueMs` of the slot. */
-  #visit(owned: OwnedSlot, wallMs: number, isGone: (node: string) => boolean, isSwept: boolean): number {
+  #visit(owned: OwnedSlot, wallMs: number, isNodeLost: (node: string) => boolean, isSwept: boolean): number {
     const { revoked } = this.#deps;
     const { slot } = owned;
     slot.setTime(wallMs);
     if (owned.checked !== revoked.version) revoked.sweep(slot);
     owned.checked = revoked.version;
-    slot.clients.tick(isGone);
+    slot.clients.tick(isNodeLost);
     slot.gaps.tick();
     slot.delayed.tick();
     if (isSwept) slot.sweep();
@@ -353,14 +353,14 @@ export class OwnedSlots {
   /** Returns the slot if this node can serve it now. Starts to load a slot that has just arrived. */
   #findServable(index: number): OwnedSlot | undefined {
     const { host, clock, missing } = this.#deps;
-    if (index >= this.role.slots || !this.role.isServing(index)) return undefined;
+    if (index >= this.placedRole.slots || !this.placedRole.isServing(index)) return undefined;
     if (!this.#arrived.delete(index)) return this.#owned.get(index) ?? this.#startServingLoaded(index);
-    const start = { records: this.role.records(index), absence: missing.findAbsence(this.role, index) };
+    const start = { records: this.placedRole.records(index), absence: missing.findAbsence(this.placedRole, index) };
     const slot = new BrokerSlot(index, host, clock.wallMs());
     // The load yields when the callback reports that this turn's budget is spent.
     const work = slot.load(start, (steps = 1) => !this.#loadBudget.take(steps));
     if (work.next().done === true) return this.#startServing(index, slot);
-    const cancelLoad = this.#slices.add(this.#loadRest(index, slot, work));
+    const cancelLoad = this.#loadQueue.add(this.#loadRest(index, slot, work));
     this.#loading.set(index, () => {
       cancelLoad();
       slot.unload();
@@ -428,14 +428,16 @@ export class OwnedSlots {
     if (effects === undefined && route === previousRoute) return;
     owned.route = route;
     const changes = effects?.changes ?? new Map<string, Uint8Array>();
-    const writes = changesToWrites(changes).map((write) => this.role.writeSlot(owned.index, write));
+    const writes = changesToWrites(changes).map((write) => this.placedRole.writeSlot(owned.index, write));
     // `Promise.all` is used even for a single write. With a shorter promise chain, its effects could overtake those of
     // an earlier commit with several writes.
     const writing = Promise.all(writes).then(
-      (receipts) => {
-        const copies = receipts.at(-1)?.copies ?? 1;
+      (writeResults) => {
+        const copies = writeResults.at(-1)?.copies ?? 1;
         if (owned.writing === writing) owned.writing = undefined;
-        if (changes.size > 0 && copies === 1 && this.#deps.keeping.copies > 1) this.#deps.counters.storedOnOneNode += 1;
+        if (changes.size > 0 && copies === 1 && this.#deps.replication.copies > 1) {
+          this.#deps.counters.storedOnOneNode += 1;
+        }
         if (route !== previousRoute) void this.#announce(owned, route, previousRoute === undefined);
         if (previousRoute === undefined && owned.slot.gaps.hasReturnedMembers) {
           owned.membersKnown = this.#deps.notices.sendToAll({ kind: 'route', route });
@@ -474,7 +476,7 @@ export class OwnedSlots {
   }
 
   #dispatchEffects(owned: OwnedSlot, { notices, jobs }: SlotEffects): void {
-    for (const { node, notice, holdsBack } of notices) {
+    for (const { node, notice, delaysReconnectOf: holdsBack } of notices) {
       // `holdsBack` is a client id whose next connection must wait until this disconnect notice has taken effect.
       if (holdsBack === undefined) this.#deps.notices.send(node, notice);
       else {
@@ -489,7 +491,7 @@ export class OwnedSlots {
 
   async #runJob(owned: OwnedSlot, job: JobRecord): Promise<void> {
     const clientId = findEndedClient(job.job);
-    const sender = findSender(job.job);
+    const sender = findQos2Sender(job.job);
     if (sender !== undefined) addCount(owned.receipts, sender, 1);
     const ended = this.#deps.runJob(job).then(() => {
       if (sender !== undefined) addCount(owned.receipts, sender, -1);

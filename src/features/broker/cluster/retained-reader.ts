@@ -14,7 +14,7 @@ import { readSorted } from './sorted-lists.js';
  */
 export class RetainedReader {
   /** Retained messages below `$SYS`, by topic. They are local to each node. */
-  readonly local: Map<string, Message> = new Map();
+  readonly sysMessages: Map<string, Message> = new Map();
   readonly #cluster: BrokerCluster;
   readonly #clock: Clock;
   /**
@@ -51,7 +51,7 @@ export class RetainedReader {
   }
 
   async *#readSystem(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
-    yield filterMatching([...this.local.values()], filter);
+    yield filterMatching([...this.sysMessages.values()], filter);
     // One part of `$SYS` is not local: the connection states that mosquitto bridges publish there are stored in slots.
     if (!filtersOverlap(filter, bridgeStateFilter)) return;
     for await (const page of this.#readSlots(bridgeStateFilter, reader)) yield filterMatching(page, filter);

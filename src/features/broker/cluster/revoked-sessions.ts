@@ -40,24 +40,24 @@ export class RevokedSessions {
   /**
    * Users that have lost a permission, with the wall time at which their sessions are checked. Ordered by that time.
    */
-  readonly #pendingChecks = new Map<string, { readonly atMs: number; readonly findRights: FindPermissions }>();
+  readonly #pendingChecks = new Map<string, { readonly atMs: number; readonly findPermissions: FindPermissions }>();
   readonly #onChange: () => void;
   #version = 0;
   /**
    * Wall time at which the grace period (`closeGraceMs`) of the latest revocation ends, or `Infinity` if none is
    * running.
    */
-  #dueMs = Number.POSITIVE_INFINITY;
+  #graceEndMs = Number.POSITIVE_INFINITY;
 
-  constructor(self: string, clock: Pick<Clock, 'wallMs'>, onChange: () => void = () => undefined) {
+  constructor(nodeName: string, clock: Pick<Clock, 'wallMs'>, onChange: () => void = () => undefined) {
     this.#clock = clock;
-    this.#revocations = { session: new RevocationTable(self), will: new RevocationTable(self) };
+    this.#revocations = { session: new RevocationTable(nodeName), will: new RevocationTable(nodeName) };
     this.#onChange = onChange;
   }
 
   /** True if no later tick has to check sessions. */
   get isIdle(): boolean {
-    return this.#pendingChecks.size === 0 && this.#dueMs === Number.POSITIVE_INFINITY;
+    return this.#pendingChecks.size === 0 && this.#graceEndMs === Number.POSITIVE_INFINITY;
   }
 
   get isEmpty(): boolean {
@@ -83,9 +83,9 @@ export class RevokedSessions {
    * Schedules a check that ends the user's sessions if the permissions do not allow them. It runs only after
    * `settleMs`, so that a permission that is restored in that time costs no session.
    */
-  scheduleCheck(user: string, findRights: FindPermissions): void {
+  scheduleCheck(user: string, findPermissions: FindPermissions): void {
     this.#pendingChecks.delete(user);
-    this.#pendingChecks.set(user, { atMs: this.#clock.wallMs() + settleMs, findRights });
+    this.#pendingChecks.set(user, { atMs: this.#clock.wallMs() + settleMs, findPermissions });
     this.#onChange();
   }
 
@@ -97,15 +97,15 @@ export class RevokedSessions {
     const nowMs = this.#clock.wallMs();
     this.#revocations[what].add(target, nowMs, late);
     this.#version += 1;
-    this.#dueMs = nowMs + closeGraceMs;
+    this.#graceEndMs = nowMs + closeGraceMs;
     this.#onChange();
   }
 
   /** Starts the checks that are due, and forgets old revocations. */
   tick(): void {
     const nowMs = this.#clock.wallMs();
-    if (nowMs >= this.#dueMs) {
-      this.#dueMs = Number.POSITIVE_INFINITY;
+    if (nowMs >= this.#graceEndMs) {
+      this.#graceEndMs = Number.POSITIVE_INFINITY;
       this.#version += 1;
     }
     if (this.#pendingChecks.size > 0) this.#runDueChecks(nowMs);
@@ -160,7 +160,7 @@ export class RevokedSessions {
    */
   #runDueChecks(nowMs: number): void {
     const due = new Map<string | undefined, SessionRights | undefined>();
-    for (const [user, { atMs, findRights }] of this.#pendingChecks) {
+    for (const [user, { atMs, findPermissions: findRights }] of this.#pendingChecks) {
       if (atMs > nowMs) break;
       this.#pendingChecks.delete(user);
       due.set(user, findRights());
@@ -184,11 +184,11 @@ function isRefused({ clientId, filters }: SessionInfo, permissions: SessionRight
 /** The wall times of a revocation. */
 interface RevocationTimes {
   /** When this node received the revocation. */
-  readonly heardMs: number;
+  readonly receivedMs: number;
   /** A login on this node is revoked if it began before this time. */
-  readonly hereMs: number;
+  readonly localCutoffMs: number;
   /** A login on another node is revoked if it began before this time. */
-  readonly elsewhereMs: number;
+  readonly remoteCutoffMs: number;
 }
 
 /** Revocations by user and by test, each map in the order in which they were received. */
@@ -209,14 +209,14 @@ class RevocationTable {
     const all: Map<string | SessionTest, RevocationTimes> = typeof target === 'string' ? this.#users : this.#tests;
     const changedMs = Math.min(late?.atMs ?? nowMs, nowMs);
     // An earlier change may be received after a later one, so the cutoff times never decrease.
-    const { hereMs = 0, elsewhereMs = 0 } = all.get(target) ?? {};
+    const { localCutoffMs: hereMs = 0, remoteCutoffMs: elsewhereMs = 0 } = all.get(target) ?? {};
     all.delete(target);
     all.set(target, {
-      heardMs: nowMs,
+      receivedMs: nowMs,
       // `isCheckedHere` means that each node checks logins against its own copy of the credentials. This node has
       // learned of the change only now, so every login that it has admitted so far used the old ones.
-      hereMs: Math.max(hereMs, late?.isCheckedHere === true ? nowMs : changedMs),
-      elsewhereMs: Math.max(elsewhereMs, changedMs),
+      localCutoffMs: Math.max(hereMs, late?.isCheckedHere === true ? nowMs : changedMs),
+      remoteCutoffMs: Math.max(elsewhereMs, changedMs),
     });
   }
 
@@ -230,7 +230,7 @@ class RevocationTable {
    * the node that accepted them.
    */
   findUserCutoffMs(account: string): number {
-    return this.#users.get(account)?.hereMs ?? 0;
+    return this.#users.get(account)?.localCutoffMs ?? 0;
   }
 
   /**
@@ -241,8 +241,10 @@ class RevocationTable {
     const { account, connection, will } = record;
     const times = account === undefined ? undefined : this.#users.get(account);
     const isHere = connection.node === this.#self;
-    if (times !== undefined && connection.at < (isHere ? times.hereMs : times.elsewhereMs)) return times.heardMs;
-    for (const [test, { heardMs }] of this.#tests) {
+    if (times !== undefined && connection.at < (isHere ? times.localCutoffMs : times.remoteCutoffMs)) {
+      return times.receivedMs;
+    }
+    for (const [test, { receivedMs: heardMs }] of this.#tests) {
       const info: SessionInfo = {
         clientId,
         user: connection.user,
@@ -265,9 +267,9 @@ const closeGraceMs = 500;
 /** How long a revocation is remembered. */
 const retentionMs = 60_000;
 
-function forgetBefore<Key>(marks: Map<Key, RevocationTimes>, oldestMs: number): void {
-  for (const [key, { heardMs }] of marks) {
+function forgetBefore<Key>(revocations: Map<Key, RevocationTimes>, oldestMs: number): void {
+  for (const [key, { receivedMs: heardMs }] of revocations) {
     if (heardMs >= oldestMs) return;
-    marks.delete(key);
+    revocations.delete(key);
   }
 }

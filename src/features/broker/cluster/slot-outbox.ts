@@ -13,7 +13,7 @@ export interface SlotOutboxDeps {
   readonly clock: Clock;
   readonly peers: BrokerPeers;
   /** Identifies this run of the broker. Slots deduplicate commands by this id and their number. */
-  readonly source: string;
+  readonly instanceId: string;
   readonly findOwner: (slot: number) => string | undefined;
   readonly counters: { slotRetries: number; slotTimeouts: number; messagesRefused: number };
 }
@@ -34,7 +34,7 @@ interface PostedCommand extends NumberedCommand {
   /** The combined responses so far. */
   answer: SlotResponse | undefined;
   /** The caller's callback. It is cleared when it is called, which may be on a timeout. */
-  onAnswer: ((response: SlotResponse) => void) | undefined;
+  onResponse: ((response: SlotResponse) => void) | undefined;
 }
 
 interface SlotQueue {
@@ -116,7 +116,7 @@ export class SlotOutbox {
     this.#post(slots, command, undefined, true);
   }
 
-  #post(slots: readonly number[], command: Command, onResponse: PostedCommand['onAnswer'], mayWait: boolean): void {
+  #post(slots: readonly number[], command: Command, onResponse: PostedCommand['onResponse'], mayWait: boolean): void {
     if (this.#isStopped) {
       onResponse?.(done(codes.busy));
       return;
@@ -139,7 +139,7 @@ export class SlotOutbox {
       slotsLeft: slots.length,
       listedIn: undefined,
       answer: undefined,
-      onAnswer: onResponse,
+      onResponse: onResponse,
     };
     for (const slot of slots) {
       const queue = this.#queueOf(slot);
@@ -169,7 +169,7 @@ export class SlotOutbox {
       if (now >= queue.retryAt) this.#schedule(queue);
       for (; queue.lookedAt < queue.posted.length; queue.lookedAt += 1) {
         const posted = must(queue.posted[queue.lookedAt], 'a posted command');
-        if (posted.deadlineAt === Number.POSITIVE_INFINITY || posted.onAnswer === undefined) continue;
+        if (posted.deadlineAt === Number.POSITIVE_INFINITY || posted.onResponse === undefined) continue;
         if (posted.deadlineAt > now) break;
         this.#deps.counters.slotTimeouts += 1;
         respond(posted, done(codes.busy));
@@ -234,7 +234,7 @@ export class SlotOutbox {
   }
 
   async #send(owner: string, queues: readonly SlotQueue[]): Promise<void> {
-    const { peers, source, counters, clock } = this.#deps;
+    const { peers, instanceId: source, counters, clock } = this.#deps;
     const commands = firstCommands(queues);
     const reply = await peers.request(owner, {
       kind: 'commands',
@@ -318,8 +318,8 @@ function combine({ command, answer: previous }: PostedCommand, next: SlotRespons
 
 /** Calls the callback of a command, unless it has been called already. */
 function respond(posted: PostedCommand, value: SlotResponse): void {
-  const { onAnswer } = posted;
-  posted.onAnswer = undefined;
+  const { onResponse: onAnswer } = posted;
+  posted.onResponse = undefined;
   onAnswer?.(value);
 }
 

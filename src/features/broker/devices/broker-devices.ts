@@ -16,20 +16,20 @@ export function createBrokerDevices(
   // The name of a combined protocol joins the names of its parts with `+`.
   const hasJson = protocol === undefined || protocol.name.split('+').includes('json');
   // A device of the JSON protocol may subscribe to `{product}/{device}/#`, which includes its commands.
-  const findCommandsIn = (filter: string): string | undefined =>
+  const findCommandFilter = (filter: string): string | undefined =>
     hasJson && /^[^/]+\/[^/]+\/#$/.test(filter) && protocol?.claimsFilter?.(filter) !== true
       ? `${filter.slice(0, -1)}command/#`
       : undefined;
   // A message that nobody receives may come from a device that uses the wrong topic, so it causes a warning. With a
   // custom `protocol`, that mistake is likely, and there is one warning for each first topic level. Without one, such
   // messages are normal MQTT traffic, and there is only a single warning.
-  const reportsMax = protocol === undefined ? 1 : 64;
-  const reported = new Set<string>();
+  const warningsMax = protocol === undefined ? 1 : 64;
+  const warnedFirstLevels = new Set<string>();
   const reportUnwanted = (topic: string): void => {
-    if (reported.size === reportsMax) return;
+    if (warnedFirstLevels.size === warningsMax) return;
     const [first = ''] = topic.slice(0, 200).split('/', 1);
-    if (reported.has(first)) return;
-    reported.add(first);
+    if (warnedFirstLevels.has(first)) return;
+    warnedFirstLevels.add(first);
     const form = protocol === undefined ? '{product}/{device}/report' : 'a topic of its protocol';
     const message = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
     logger.warn(message, { topic: topic.slice(0, 200) });
@@ -39,5 +39,12 @@ export function createBrokerDevices(
   const tenantProtocol = protocol?.forTenants?.find((one) => one.isPrivateTopic !== undefined);
   const isPrivateTopic = (topic: string, tenant: string | undefined): boolean =>
     (tenant === undefined ? protocol : tenantProtocol)?.isPrivateTopic?.(topic) === true;
-  return { accept, hasJson, findCommandsIn, isPrivateTopic, reportUnwanted, replay: new RetainedReplay() };
+  return {
+    accept,
+    hasJson,
+    findCommandFilter,
+    isPrivateTopic,
+    reportUnreceived: reportUnwanted,
+    replay: new RetainedReplay(),
+  };
 }

@@ -48,7 +48,7 @@ export interface BrokerDevices {
    * If a filter covers all topics of one device, returns the filter of its commands. Clients that only watch a device
    * use such filters too.
    */
-  readonly findCommandsIn: (filter: string) => string | undefined;
+  readonly findCommandFilter: (filter: string) => string | undefined;
   /**
    * False if the gateway's protocol does not include the JSON protocol. The devices of a tenant can always use JSON.
    */
@@ -66,7 +66,7 @@ export interface BrokerDevices {
   readonly publisherHeader?: boolean;
   readonly replay?: RetainedReplay;
   /** Reports a message that neither the gateway nor any subscriber accepted. */
-  readonly reportUnwanted: (topic: string) => void;
+  readonly reportUnreceived: (topic: string) => void;
 }
 
 /** The part of a broker client that a `DeviceView` uses. */
@@ -77,7 +77,7 @@ interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'rem
   isSubscribed(topic: string): boolean;
   readonly readRetained: ReadRetained;
   /** The client's memory account. `keep` charges bytes to it, and returns false if they exceed the quota. */
-  readonly holding: Pick<Holding, 'keep'>;
+  readonly holding: Pick<Holding, 'tryRetain'>;
   close(code: number, why: string): void;
 }
 
@@ -103,7 +103,7 @@ interface CommandFilter {
  * `postponeEnd`, commands fail, but the gateway is notified of the end only later.
  *
  * Invariants:
- * - The gateway sees the topics of a tenant without the tenant's prefix (`#root`).
+ * - The gateway sees the topics of a tenant without the tenant's prefix (`#tenantPrefix`).
  * - Commands bypass the MQTT session, so they are never queued for a later connection.
  * - A takeover of a device disconnects only a client that has shown that it is that device.
  */
@@ -113,23 +113,23 @@ export class DeviceView implements DeviceClient {
   readonly user: string | undefined;
   readonly tenant: string | undefined;
   /** The tenant's topic prefix. Topics have it in the broker, but not in the gateway. */
-  readonly #root: string;
+  readonly #tenantPrefix: string;
   readonly #client: ViewedClient;
   readonly #principal: Principal;
   readonly #devices: BrokerDevices;
   readonly #reports: ClientReports;
   /** The gateway's handlers. Undefined until the gateway has accepted the client. */
   #handlers: DeviceClientHandlers | undefined;
-  /** The command filters that the gateway has granted, by the subscribed filter without `#root`. */
+  /** The command filters that the gateway has granted, by the subscribed filter without `#tenantPrefix`. */
   #filters: SmallMap<string, CommandFilter> | undefined;
   /**
    * Topics on which the client publishes as a device, and which its own `product/id/#` filter also matches. Its own
    * messages on them are not sent back to it (`isEcho`).
    */
-  #echoes: Set<string> | undefined;
+  #echoTopics: Set<string> | undefined;
   #window: CommandWindow | undefined;
   /** True if the client may only request its own secret (provisioning). */
-  readonly #isEnrolling: boolean;
+  readonly #isProvisioning: boolean;
   /** Returns the device that a topic belongs to, if that may be a child of the client's device. */
   readonly #findChild: LoginPass['findChild'];
   #hasReceivedCommand = false;
@@ -141,10 +141,10 @@ export class DeviceView implements DeviceClient {
     this.remote = client.remote;
     this.user = client.user;
     this.tenant = principal.scope.tenant?.name;
-    this.#root = mqttRootOf(this.tenant);
+    this.#tenantPrefix = mqttRootOf(this.tenant);
     this.#client = client;
     this.#principal = principal;
-    this.#isEnrolling = this.pass?.enrol !== undefined;
+    this.#isProvisioning = this.pass?.enrol !== undefined;
     this.#findChild = this.pass?.findChild;
     this.#devices = devices;
     this.#reports = reports;
@@ -214,14 +214,15 @@ export class DeviceView implements DeviceClient {
     const { topic, payload, qos, headers, retain = false, isPushed = false, isAnswer = false } = command;
     this.#checkConnected();
     const filters = this.#findFilters(topic);
-    const isDeliverable = filters.length > 0 || isPushed || (isAnswer && this.#client.isSubscribed(this.#root + topic));
-    if (!isDeliverable || !this.#mayRead(topic)) {
+    const isDeliverable =
+      filters.length > 0 || isPushed || (isAnswer && this.#client.isSubscribed(this.#tenantPrefix + topic));
+    if (!isDeliverable || !this.#mayReceiveCommand(topic)) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
     this.#hasReceivedCommand = true;
     const message = new Message({
-      topic: this.#root + topic,
+      topic: this.#tenantPrefix + topic,
       payload,
       qos,
       retain,
@@ -238,7 +239,10 @@ export class DeviceView implements DeviceClient {
       return this.#client.publish(delivery, false);
     };
     if (qos > 0 && filters.some((filter) => filter.qos > 0)) {
-      await (this.#window ??= new CommandWindow(commandRules, () => this.#client.commandsMax)).send(command, write);
+      await (this.#window ??= new CommandWindow(commandWindowOptions, () => this.#client.commandsMax)).send(
+        command,
+        write,
+      );
     } else if (!write(0)) throw commandTooLarge();
   }
 
@@ -246,9 +250,9 @@ export class DeviceView implements DeviceClient {
     if (this.#isEndPostponed) throw new ClusterError('unavailable', `client ${this.clientId} moves to another node`);
   }
 
-  #mayRead(topic: string): boolean {
+  #mayReceiveCommand(topic: string): boolean {
     if (this.pass?.readsCommands === true) return !this.#principal.revoked.cancelled;
-    return this.#principal.allowsAtGateway('mqtt-read', this.#root + topic);
+    return this.#principal.allowsAtGateway('mqtt-read', this.#tenantPrefix + topic);
   }
 
   /**
@@ -256,10 +260,10 @@ export class DeviceView implements DeviceClient {
    * a child, or one that several devices share. This is safe because `onMessage` checks the device. Wills and delayed
    * messages have no such check, and must not rely on it.
    */
-  mayOffer(topic: string): boolean {
+  maySendToGateway(topic: string): boolean {
     const principal = this.#principal;
-    if (this.speaksOnlyJson || !topic.startsWith(this.#root)) return false;
-    const localTopic = this.#stripRoot(topic);
+    if (this.speaksOnlyJson || !topic.startsWith(this.#tenantPrefix)) return false;
+    const localTopic = this.#stripTenantPrefix(topic);
     if (this.#findChild?.(localTopic) !== undefined) {
       return !principal.revoked.cancelled && !isSystemMqttTopic(localTopic);
     }
@@ -296,7 +300,7 @@ export class DeviceView implements DeviceClient {
       if (this.#hasEnded) return;
       const isRetained = parent !== undefined;
       await this.#handlers?.onMessage({
-        topic: this.#stripRoot(topic),
+        topic: this.#stripTenantPrefix(topic),
         payload,
         qos: 0,
         headers: noHeaders,
@@ -309,8 +313,8 @@ export class DeviceView implements DeviceClient {
   #toBrokerQuery(request: RetainedWish): RetainedWish {
     if (this.tenant === undefined) return request;
     const topics = request.topics.map((one) => ({
-      filter: this.#root + one.filter,
-      match: (topic: string) => one.match(this.#stripRoot(topic)),
+      filter: this.#tenantPrefix + one.filter,
+      match: (topic: string) => one.match(this.#stripTenantPrefix(topic)),
     }));
     return { ...request, topics };
   }
@@ -329,7 +333,7 @@ export class DeviceView implements DeviceClient {
 
   /** Whether the client's own messages on this topic are withheld from it. A device would mistake them for commands. */
   isEcho(topic: string): boolean {
-    return this.#echoes?.has(this.#stripRoot(topic)) === true;
+    return this.#echoTopics?.has(this.#stripTenantPrefix(topic)) === true;
   }
 
   /**
@@ -337,8 +341,8 @@ export class DeviceView implements DeviceClient {
    * the client may only request a secret.
    */
   isPrivate(topic: string): boolean {
-    if (this.#isEnrolling) return true;
-    return !this.speaksOnlyJson && this.#devices.isPrivateTopic?.(this.#stripRoot(topic), this.tenant) === true;
+    if (this.#isProvisioning) return true;
+    return !this.speaksOnlyJson && this.#devices.isPrivateTopic?.(this.#stripTenantPrefix(topic), this.tenant) === true;
   }
 
   /**
@@ -347,7 +351,7 @@ export class DeviceView implements DeviceClient {
    */
   onMessage(message: MessageFields, id?: string): MessageOutcome | Promise<MessageOutcome> {
     const { payload, qos, properties } = message;
-    const topic = this.#stripRoot(message.topic);
+    const topic = this.#stripTenantPrefix(message.topic);
     const userProperties = properties?.userProperties;
     const publisher = this.#devices.publisherHeader === true ? toPublisher(this.clientId) : undefined;
     const headers = userProperties === undefined ? noHeaders : toHeaders(userProperties, publisher);
@@ -371,16 +375,16 @@ export class DeviceView implements DeviceClient {
 
   /** Called after the broker has published a message that was not for the gateway. */
   onPlainMessage({ topic, retain }: Pick<MessageFields, 'topic' | 'retain'>, code: number): void {
-    if (code === codes.noSubscribers && !retain) this.#devices.reportUnwanted(topic);
+    if (code === codes.noSubscribers && !retain) this.#devices.reportUnreceived(topic);
   }
 
   onSubscribe(text: string, qos: Qos): void {
-    const filter = this.#stripRoot(text);
+    const filter = this.#stripTenantPrefix(text);
     if (filter.startsWith('$')) return this.#onSharedSubscribe(filter, qos);
     // A filter for responses is not a subscription to commands. `send` finds it in the session.
     if ((this.#devices.hasJson !== false || this.tenant !== undefined) && isResponseFilter(filter)) return;
-    const commands = this.#devices.findCommandsIn(filter);
-    const request = { filter: this.#root + (commands ?? filter), group: undefined };
+    const commands = this.#devices.findCommandFilter(filter);
+    const request = { filter: this.#tenantPrefix + (commands ?? filter), group: undefined };
     if (!this.#principal.allows('mqtt-subscribe', request)) return;
     const mayOnlyWatch = commands !== undefined;
     if (this.#attachToGateway()?.onSubscribe(filter, mayOnlyWatch) !== 'granted') return;
@@ -394,7 +398,7 @@ export class DeviceView implements DeviceClient {
   #onSharedSubscribe(text: string, qos: Qos): void {
     const request = parseFilter(text);
     if (request?.group === undefined || !this.#principal.allows('mqtt-subscribe', request)) return;
-    const filter = this.#stripRoot(request.filter);
+    const filter = this.#stripTenantPrefix(request.filter);
     if (this.#attachToGateway()?.onSharedSubscribe?.(filter) !== 'granted') return;
     (this.#filters ??= new SmallMap()).set(text, { filter, isShared: true, qos, mayOnlyWatch: true });
   }
@@ -404,7 +408,7 @@ export class DeviceView implements DeviceClient {
   }
 
   onUnsubscribe(text: string): void {
-    const filter = this.#stripRoot(text);
+    const filter = this.#stripTenantPrefix(text);
     if (this.#filters?.delete(filter) === true) this.#handlers?.onUnsubscribe(filter);
   }
 
@@ -413,17 +417,19 @@ export class DeviceView implements DeviceClient {
   }
 
   /**
-   * Called when the connection has ended. `code` is the reason code if the broker ended it, and `hasLeft` is true if
+   * Called when the connection has ended. `code` is the reason code if the broker ended it, and `isNormalDisconnect` is true if
    * the client disconnected normally. `will` is set if its will is due.
    */
-  end(code: number | undefined, hasLeft: boolean, will: MessageFields | undefined): void {
+  end(code: number | undefined, isNormalDisconnect: boolean, will: MessageFields | undefined): void {
     this.#hasEnded = true;
     // Unsubscribe first, so that the client's will cannot take a device over.
     for (const filter of this.#filters?.keys() ?? []) this.#handlers?.onUnsubscribe(filter);
     this.#filters = undefined;
     this.#window?.end();
     if (will !== undefined) void this.onMessage(will);
-    if (!this.#isEndPostponed) this.#handlers?.onClosed(hasLeft ? 'left' : (endReasons.get(code) ?? 'protocol'));
+    if (!this.#isEndPostponed) {
+      this.#handlers?.onClosed(isNormalDisconnect ? 'left' : (endReasons.get(code) ?? 'protocol'));
+    }
   }
 
   /**
@@ -443,13 +449,15 @@ export class DeviceView implements DeviceClient {
   }
 
   /** Removes the tenant's prefix from a topic or filter. A shared subscription is returned unchanged. */
-  #stripRoot(text: string): string {
-    return this.tenant !== undefined && text.startsWith(this.#root) ? text.slice(this.#root.length) : text;
+  #stripTenantPrefix(text: string): string {
+    return this.tenant !== undefined && text.startsWith(this.#tenantPrefix)
+      ? text.slice(this.#tenantPrefix.length)
+      : text;
   }
 
   /**
    * Called for a device message. If the client has subscribed to all topics of that device, it no longer counts as a
-   * watcher, and the topic is added to `#echoes`.
+   * watcher, and the topic is added to `#echoTopics`.
    */
   #onDeviceMessage(topic: string): void {
     const [product = '', id = '', kind] = topic.split('/', 3);
@@ -461,13 +469,13 @@ export class DeviceView implements DeviceClient {
     const isDevice =
       kind === 'report' || this.#hasReceivedCommand || this.#handlers?.isDevice?.({ product, id }) === true;
     if (!isDevice) return;
-    this.#echoes ??= new Set();
-    if (this.#echoes.size >= echoesMax || this.#echoes.has(topic)) return;
-    if (this.#client.holding.keep(findEntryCost(topic))) this.#echoes.add(topic);
+    this.#echoTopics ??= new Set();
+    if (this.#echoTopics.size >= echoesMax || this.#echoTopics.has(topic)) return;
+    if (this.#client.holding.tryRetain(findEntryCost(topic))) this.#echoTopics.add(topic);
   }
 }
 
-const commandRules: CommandWindowOptions = {
+const commandWindowOptions: CommandWindowOptions = {
   firstId: packetIdMax + 1,
   reusesIds: true,
   waitingMax: 128,

@@ -18,7 +18,7 @@ import type { MqttReason } from './mqtt-reasons.js';
 /** The settings with which a gateway uses parts of the broker. */
 export interface GatewayPreset {
   readonly limits: TermLimits & Pick<ResolvedMqttOptions, 'packetBytesMax'>;
-  readonly commandRules: CommandWindowOptions;
+  readonly commandWindowOptions: CommandWindowOptions;
 }
 
 /**
@@ -28,7 +28,7 @@ export interface GatewayPreset {
 export function createGatewayPreset(options: ResolvedMqttOptions): GatewayPreset {
   return {
     limits: { ...options, sessionExpiryMaxMs: 0, topicAliasMax: 0, retainAvailable: false, qosMax: 2 },
-    commandRules: {
+    commandWindowOptions: {
       firstId: 1,
       reusesIds: false,
       waitingMax: options.queueMax,
@@ -73,7 +73,7 @@ const packetHeaderBytesMax = 5;
 /** A CONNECT as it is held during the login, without the unused user properties. */
 export interface DeviceConnect extends ConnectPacket {
   /** The will as a transport message. It replaces `will`. */
-  readonly lastMessage: TransportMessage | undefined;
+  readonly willMessage: TransportMessage | undefined;
 }
 
 /**
@@ -93,7 +93,7 @@ export function validateConnect(packet: ConnectResult): DeviceConnect | MqttReas
     will: undefined,
     password: password && Uint8Array.from(password),
   });
-  return { ...stripped, lastMessage: will && toWillMessage(will) };
+  return { ...stripped, willMessage: will && toWillMessage(will) };
 }
 
 /** True for MQTT 3.1, the bridge protocol of mosquitto and unknown versions. Only the broker supports the first two. */

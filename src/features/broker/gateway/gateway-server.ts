@@ -79,11 +79,11 @@ export class GatewayServer implements NetworkComponent {
   #onConnect(bytes: Uint8Array, port: PacketPort): void {
     const { authenticate } = this.#options;
     const packet = readConnect(bytes, true);
-    const verdict = validateConnect(packet);
-    if (verdict === 'malformed') port.onGarbage(verdict);
-    else if (typeof verdict === 'string') this.#refuse(port, packet.level, verdict, '');
-    else if (authenticate === undefined) this.#admitAnyone(port, verdict);
-    else void this.#authenticate(port, verdict, authenticate);
+    const connectOrReason = validateConnect(packet);
+    if (connectOrReason === 'malformed') port.onInvalidPacket(connectOrReason);
+    else if (typeof connectOrReason === 'string') this.#refuse(port, packet.level, connectOrReason, '');
+    else if (authenticate === undefined) this.#admitAnyone(port, connectOrReason);
+    else void this.#authenticate(port, connectOrReason, authenticate);
   }
 
   /**
@@ -159,7 +159,7 @@ export class GatewayServer implements NetworkComponent {
       connection: port,
       clock: this.#deps.clock,
       options: this.#options,
-      commandRules: this.#preset.commandRules,
+      commandWindowOptions: this.#preset.commandWindowOptions,
       counters,
       log,
       terms,
@@ -167,14 +167,14 @@ export class GatewayServer implements NetworkComponent {
       user,
       allows,
       pass,
-      will: connect.lastMessage,
+      will: connect.willMessage,
       onEnded: this.#onEnded,
     });
     if (reservesId) this.#byId.set(clientId, client);
     this.#clients.add(client);
     counters.clients = this.#clients.size;
     // Before MQTT 5, a client cannot know the size limit, so an oversized packet does not close its connection.
-    port.handOver({ silenceMs: terms.silenceMs, keepsLarge: level < 5 }, client);
+    port.handOver({ idleTimeoutMs: terms.silenceMs, skipsOversized: level < 5 }, client);
     port.send(writeSuccessConnack(connect, terms, clientId, this.#preset));
     // Ending the handshake lets the next queued connection begin. That one may also be admitted synchronously, so the
     // call is deferred, or a long queue would overflow the stack.

@@ -14,7 +14,7 @@ export interface ChannelOwner {
    * Checks the first byte of the connection, before anything is buffered. If it returns false, the input counts as
    * malformed.
    */
-  isGreeting?(byte: number): boolean;
+  isValidFirstByte?(byte: number): boolean;
   /** Receives the bytes of each packet. They are valid only during the call. */
   onFrame(bytes: Uint8Array): FrameAction;
   /**
@@ -23,10 +23,10 @@ export interface ChannelOwner {
    */
   onLarge?(start: Uint8Array): FrameAction;
   /** Called if the bytes are not a packet, or the packet is too large. The owner MUST close the channel. */
-  onGarbage(error: 'malformed' | 'too-large'): void;
+  onInvalidPacket(error: 'malformed' | 'too-large'): void;
   /** Called when all buffered bytes have been sent. */
   onDrain?(): void;
-  /** Called when nothing has arrived for the time that was passed to `watch`. The owner MUST close the channel. */
+  /** Called when nothing has arrived for the time that was passed to `setSilenceTimeout`. The owner MUST close the channel. */
   onSilence(): void;
   /**
    * Called when the connection has ended while received packets are still unprocessed. They are still delivered,
@@ -79,9 +79,9 @@ export class MqttChannel implements ConnectionHandlers {
    * The time per turn of the event loop that all channels of the node share for socket writes. When writes are left
    * over (`isBehind`), channels defer reading, so that no new messages add to them.
    */
-  readonly #timeSlice: WriteTimeSlice;
+  readonly #writeBudget: WriteTimeSlice;
   readonly #writeNow = (): void => this.#write();
-  readonly #flush = (): void => this.#timeSlice.write(this.#writeNow);
+  readonly #flush = (): void => this.#writeBudget.write(this.#writeNow);
   #owner: ChannelOwner | undefined;
   /** The connection's entry in the limit for unauthenticated connections. Released by `handOver` or on close. */
   #preAuthEntry: UnauthenticatedConnection | undefined;
@@ -124,7 +124,7 @@ export class MqttChannel implements ConnectionHandlers {
     this.#deps = deps;
     this.#preAuthEntry = preAuthEntry;
     this.#framer = new PacketFramer(packetBytesMax);
-    this.#timeSlice = findWriteTimeSlice(deps.clock);
+    this.#writeBudget = findWriteTimeSlice(deps.clock);
     this.#lastSeenAt = deps.clock.now();
     this.#readStartedAt = this.#lastSeenAt;
   }
@@ -177,7 +177,7 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   /** Calls `onSilence` when nothing has arrived for `silenceMs`. 0 disables the timeout. */
-  watch(silenceMs: number): void {
+  setSilenceTimeout(silenceMs: number): void {
     this.#silenceMs = silenceMs;
     this.#cancelSilenceTimer?.();
     this.#cancelSilenceTimer = undefined;
@@ -190,8 +190,8 @@ export class MqttChannel implements ConnectionHandlers {
    * clients send no ping while they wait for the response, and would be disconnected for a silence that the server has
    * caused.
    */
-  excuseSilence(isExcused: boolean): void {
-    this.#isSilenceSuspended = isExcused;
+  suspendSilenceTimeout(isSuspended: boolean): void {
+    this.#isSilenceSuspended = isSuspended;
     this.#lastSeenAt = this.#deps.clock.now();
   }
 
@@ -200,10 +200,10 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.closed || !this.#isOwnerWaiting) return;
     const { hasBacklog } = this;
     this.#isOwnerWaiting = false;
-    if (hasBacklog && this.#timeSlice.isBehind) return this.#deferRead();
+    if (hasBacklog && this.#writeBudget.isBehind) return this.#deferRead();
     this.#readStartedAt = this.#deps.clock.now();
     this.#applyFramerOutcome(this.#framer.resume(this.#handleFrame));
-    if (hasBacklog) this.#timeSlice.countBacklog(this.#deps.clock.now() - this.#readStartedAt);
+    if (hasBacklog) this.#writeBudget.countBacklog(this.#deps.clock.now() - this.#readStartedAt);
   }
 
   /** Sends a packet, or its next part. The caller MUST NOT change the bytes later. */
@@ -212,7 +212,7 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.#outgoing === undefined) this.#outgoing = [bytes];
     else this.#outgoing.push(bytes);
     this.#outgoingBytes += bytes.length;
-    this.#timeSlice.countChunk(bytes);
+    this.#writeBudget.countChunk(bytes);
     if (this.#flushDue) return;
     this.#flushDue = true;
     this.#deps.clock.afterTurn(this.#flush);
@@ -280,13 +280,13 @@ export class MqttChannel implements ConnectionHandlers {
     this.#lastSeenAt = this.#deps.clock.now();
     if (!this.#hasFirstByte && bytes.length > 0) {
       this.#hasFirstByte = true;
-      if (this.#owner?.isGreeting?.(bytes[0] ?? 0) === false) {
-        this.#owner.onGarbage('malformed');
+      if (this.#owner?.isValidFirstByte?.(bytes[0] ?? 0) === false) {
+        this.#owner.onInvalidPacket('malformed');
         return;
       }
     }
     this.#readStartedAt = this.#lastSeenAt;
-    if (!this.#timeSlice.isBehind) return this.#applyFramerOutcome(this.#framer.push(bytes, this.#handleFrame));
+    if (!this.#writeBudget.isBehind) return this.#applyFramerOutcome(this.#framer.push(bytes, this.#handleFrame));
     this.#unread = new Uint8Array(bytes);
     this.#deferRead();
     this.#updatePause();
@@ -294,7 +294,7 @@ export class MqttChannel implements ConnectionHandlers {
 
   #deferRead(): void {
     this.#isReadDeferred = true;
-    this.#timeSlice.readLater(() => this.#resumeDeferredRead());
+    this.#writeBudget.whenResumed(() => this.#resumeDeferredRead());
   }
 
   #resumeDeferredRead(): void {
@@ -307,14 +307,14 @@ export class MqttChannel implements ConnectionHandlers {
   #onFrame(bytes: Uint8Array): FrameAction {
     const result = this.#owner?.onFrame(bytes) ?? 'stop';
     if (this.closed) return 'stop';
-    if (result !== 'more' || !this.#timeSlice.mustWait(this.#readStartedAt)) return result;
+    if (result !== 'more' || !this.#writeBudget.mustWait(this.#readStartedAt)) return result;
     this.#deferRead();
     return 'wait';
   }
 
   /** Updates the state after a run of the framer, and pauses, resumes or closes the channel accordingly. */
   #applyFramerOutcome(outcome: FrameOutcome): void {
-    if (outcome === 'malformed' || outcome === 'too-large') this.#owner?.onGarbage(outcome);
+    if (outcome === 'malformed' || outcome === 'too-large') this.#owner?.onInvalidPacket(outcome);
     if (this.closed) return;
     this.#isOwnerWaiting = outcome === 'waiting' && !this.#isReadDeferred;
     // No drain event follows for bytes that the OS accepts immediately, so only bytes that remain buffered may pause

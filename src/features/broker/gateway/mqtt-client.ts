@@ -45,7 +45,7 @@ export interface MqttClientDeps extends Pick<DeviceClient, 'clientId' | 'user' |
   readonly log: LimitedLog;
   /** The limits and timeouts that were negotiated in CONNECT and CONNACK. */
   readonly terms: ClientTerms;
-  readonly commandRules: CommandWindowOptions;
+  readonly commandWindowOptions: CommandWindowOptions;
   readonly will: TransportMessage | undefined;
   /** Called once when the connection has ended, before the handlers. */
   readonly onEnded: (client: MqttClient) => void;
@@ -96,7 +96,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
       onRefused: (topic, reason) => this.#warn('a message of an MQTT client was refused', { topic, reason }),
       onIgnored: (topic, part) => this.#onIgnored(topic, part),
     });
-    this.#window = new CommandWindow(deps.commandRules, () => terms.receiveMax);
+    this.#window = new CommandWindow(deps.commandWindowOptions, () => terms.receiveMax);
   }
 
   /** Extra information from a built-in device login, such as that the client may only request its secret. */
@@ -155,13 +155,13 @@ export class MqttClient implements DeviceClient, PortHandlers {
   }
 
   /** Disconnects the client for a protocol error that the caller has already counted. */
-  onFault(reason: MqttReason): void {
+  onFramingError(reason: MqttReason): void {
     if (this.#hasEnded) return;
     this.#warn('an MQTT client was disconnected because it broke a rule of MQTT', { reason });
     this.#disconnect(reason, 'protocol');
   }
 
-  onSilence(): void {
+  onIdleTimeout(): void {
     this.#disconnect('keep-alive', 'silent');
   }
 
@@ -292,7 +292,14 @@ export class MqttClient implements DeviceClient, PortHandlers {
       properties: { userProperties: Object.entries(headers) },
     });
     connection.send(
-      writePublish(terms.level, message, { qos, packetId, retain, dup: false, own: undefined, omitTopic: false }),
+      writePublish(terms.level, message, {
+        qos,
+        packetId,
+        retain,
+        dup: false,
+        subscriberProperties: undefined,
+        omitTopic: false,
+      }),
     );
   }
 
@@ -301,7 +308,7 @@ export class MqttClient implements DeviceClient, PortHandlers {
     if (this.#hasEnded) return;
     if (reason === 'too-large') counters.tooLarge += 1;
     else counters.malformed += 1;
-    this.onFault(reason);
+    this.onFramingError(reason);
   }
 
   /** Logs only once per connection, because a device sends all its messages in the same way. */

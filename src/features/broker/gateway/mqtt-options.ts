@@ -27,7 +27,7 @@ export function resolveMqttOptions({
   insecure = false,
   ...rest
 }: MqttOptions): ResolvedMqttOptions {
-  const limits = read(mqttGatewayLimits, rest, { of: 'an MQTT listener', allowsUnknown: true });
+  const limits = read(mqttGatewayLimits, rest, { ownerName: 'an MQTT listener', allowsUnknown: true });
   if (authenticate !== undefined || insecure || isLoopbackHost(listen.host)) return { ...limits, listen, authenticate };
   const why = `option listen is ${addressToText(listen)}, which other machines can reach, and every client could connect; give authenticate, or insecure: true`;
   throw new ClusterError('insecure-address', why);

@@ -174,8 +174,8 @@ export class MqttServer {
       timeoutMs,
       packetBytesMax,
       bufferedBytesMax,
-      onDone: this.#onHandshakeEnded,
-      count: this.#countClient,
+      onHandshakeEnded: this.#onHandshakeEnded,
+      onClientCountChange: this.#countClient,
     });
   }
 

@@ -37,9 +37,9 @@ export interface PacketPortDeps {
   readonly packetBytesMax: number;
   readonly bufferedBytesMax: number;
   /** Called once, when the client is admitted or has disconnected. */
-  readonly onDone: () => void;
+  readonly onHandshakeEnded: () => void;
   /** Called with 1 when a client is admitted, and with -1 when it disconnects. */
-  readonly count: (change: 1 | -1) => void;
+  readonly onClientCountChange: (change: 1 | -1) => void;
 }
 
 /**
@@ -93,7 +93,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     if (!this.#isConnecting || this.closed) return;
     this.handOver(limits);
     this.#isCounted = true;
-    this.#deps.count(1);
+    this.#deps.onClientCountChange(1);
     this.endHandshake();
   }
 
@@ -102,7 +102,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
    * that calls it directly counts its clients and calls `endHandshake` itself. With `keepsLarge`, an oversized packet
    * goes to `onLarge` and does not end the connection, as clients before MQTT 5 need.
    */
-  handOver({ silenceMs, keepsLarge }: PacketLimits, handlers = this.#handlers): void {
+  handOver({ idleTimeoutMs: silenceMs, skipsOversized: keepsLarge }: PacketLimits, handlers = this.#handlers): void {
     const { channel, packetBytesMax } = this.#deps;
     this.#handlers = handlers;
     this.#cancelTimer?.();
@@ -110,7 +110,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     // The channel uses the version only to decide whether an oversized packet is an error.
     channel.version = keepsLarge ? 4 : 5;
     channel.handOver(this, packetBytesMax);
-    channel.watch(silenceMs);
+    channel.setSilenceTimeout(silenceMs);
   }
 
   /** Ends the CONNECT phase, so that the next queued connection can start. Idempotent. */
@@ -118,7 +118,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     if (!this.#isConnecting) return;
     this.#isConnecting = false;
     this.#cancelTimer?.();
-    this.#deps.onDone();
+    this.#deps.onHandshakeEnded();
   }
 
   proceed(): void {
@@ -126,8 +126,8 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     this.#deps.channel.proceed();
   }
 
-  suspendIdleTimeout(isExcused: boolean): void {
-    this.#deps.channel.excuseSilence(isExcused);
+  suspendIdleTimeout(isSuspended: boolean): void {
+    this.#deps.channel.suspendSilenceTimeout(isSuspended);
   }
 
   send(packet: Uint8Array): void {
@@ -147,7 +147,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   }
 
   /** Checks the first byte of the connection, so that other protocols are rejected before anything is buffered. */
-  isGreeting(byte: number): boolean {
+  isValidFirstByte(byte: number): boolean {
     return byte === connectHead;
   }
 
@@ -162,12 +162,12 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   }
 
   /** Called if the bytes are not an MQTT packet, or the packet is too large. */
-  onGarbage(error: 'malformed' | 'too-large'): void {
+  onInvalidPacket(error: 'malformed' | 'too-large'): void {
     const { counters, channel, log, remote } = this.#deps;
     if (error === 'malformed') counters.malformed += 1;
     else counters.tooLarge += 1;
     if (this.#handlers !== undefined) {
-      this.#handlers.onFault(error);
+      this.#handlers.onFramingError(error);
       return;
     }
     const reason =
@@ -178,7 +178,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
 
   onSilence(): void {
     this.#deps.counters.keepAliveTimeouts += 1;
-    this.#handlers?.onSilence();
+    this.#handlers?.onIdleTimeout();
   }
 
   onDrain(): void {
@@ -194,7 +194,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
   }
 
   onClosed(): void {
-    if (this.#isCounted) this.#deps.count(-1);
+    if (this.#isCounted) this.#deps.onClientCountChange(-1);
     this.endHandshake();
     this.#handlers?.onClosed();
   }

@@ -68,25 +68,31 @@ export class DevicePermissions {
 
   /**
    * Returns the permissions of a device. They cover the topics below its name, and the topics that the protocol maps to
-   * it or its children. If the protocol also has topics that all devices use, `shared` grants those.
+   * it or its children. If the protocol also has topics that all devices use, `commonTopicPermissions` grants those.
    */
-  of(device: string, pass: LoginPass | undefined, shared?: Required<BrokerRights>): DeviceGrant {
+  permissionsOf(
+    device: string,
+    pass: LoginPass | undefined,
+    commonTopicPermissions?: Required<BrokerRights>,
+  ): DeviceGrant {
     // Topics use the name of the device without its tenant.
     const [owners, localName] = [this.#ownersOf(device), toOwnName(device)];
     const root = hasOwnTopics(device) ? `${localName}/` : undefined;
-    const isBelow = (topic: string): boolean => root !== undefined && topic.startsWith(root);
+    const isOwnTopic = (topic: string): boolean => root !== undefined && topic.startsWith(root);
     // Caches the last allowed topic, because most devices reuse one topic.
     let lastAllowedTopic: string | undefined;
     const findChild =
       owners?.mayBeParent(localName) === true
-        ? (topic: string): string | undefined => (isBelow(topic) ? undefined : owners.findChild(localName, topic))
+        ? (topic: string): string | undefined => (isOwnTopic(topic) ? undefined : owners.findChild(localName, topic))
         : undefined;
     return {
       // A protocol may send commands on a topic that `mayRead` does not cover, such as one that several devices share.
       // `readsCommands` lets the gateway's commands through anyway.
       pass: owners === undefined ? pass : { ...pass, readsCommands: true, findChild },
       mayPublish: (topic) => {
-        if (topic === lastAllowedTopic || isBelow(topic) || shared?.mayPublish(topic) === true) return true;
+        if (topic === lastAllowedTopic || isOwnTopic(topic) || commonTopicPermissions?.mayPublish(topic) === true) {
+          return true;
+        }
         if (owners?.mayPublish(localName, topic) === true) {
           lastAllowedTopic = topic;
           return true;
@@ -96,13 +102,15 @@ export class DevicePermissions {
         return findChild?.(topic) === undefined && this.#refuseTopic(device, 'publish on', topic, owners);
       },
       maySubscribe: (filter, group) =>
-        isBelow(filter) ||
-        shared?.maySubscribe(filter, group) === true ||
+        isOwnTopic(filter) ||
+        commonTopicPermissions?.maySubscribe(filter, group) === true ||
         // Shared subscriptions are excluded, because a group member would take the messages of other devices.
         (group === undefined && owners?.maySubscribe(localName, filter) === true) ||
         this.#refuseTopic(device, 'subscribe to', filter, owners),
       mayRead: (topic) =>
-        isBelow(topic) || shared?.mayRead(topic) === true || owners?.mayRead(localName, topic) === true,
+        isOwnTopic(topic) ||
+        commonTopicPermissions?.mayRead(topic) === true ||
+        owners?.mayRead(localName, topic) === true,
     };
   }
 

@@ -9,13 +9,13 @@ import { type Admitted, attachPass } from '../access/admitted.js';
 
 /** The topics on which a client requests its secret, and receives it. */
 export interface EnrolTopics {
-  readonly ask: string;
-  readonly answer: string;
+  readonly request: string;
+  readonly response: string;
 }
 
 /** Returns the provisioning topics of a device that uses the JSON protocol. */
 export function enrolTopicsOf(user: string): EnrolTopics {
-  return { ask: `${toOwnName(user)}/ask/provision`, answer: `${toOwnName(user)}/answer/provision` };
+  return { request: `${toOwnName(user)}/ask/provision`, response: `${toOwnName(user)}/answer/provision` };
 }
 
 /**
@@ -24,7 +24,7 @@ export function enrolTopicsOf(user: string): EnrolTopics {
  */
 export function admitEnrolling(
   info: Omit<PrincipalInfo, 'grants'>,
-  { ask, answer }: EnrolTopics,
+  { request: ask, response: answer }: EnrolTopics,
   pass: LoginPass,
 ): Admitted {
   const base = answer.slice(0, answer.lastIndexOf('/') + 1);

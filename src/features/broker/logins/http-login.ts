@@ -40,7 +40,7 @@ export async function createHttpLogin(login: HttpLogin, deps: LoginDeps): Promis
 }
 
 /** Resends are enabled, because a login request is safe to repeat. */
-const client = new HttpClient({ answerBytesMax: 262_144, resends: true });
+const client = new HttpClient({ responseBytesMax: 262_144, resends: true });
 
 function parseResponse({ status, text }: HttpResponse): unknown {
   if (status === 204) return { result: 'allow' };

@@ -140,7 +140,7 @@ async function openKey(login: JwtLogin, deps: LoginDeps): Promise<JWTVerifyGetKe
 
 async function openKeyServer(url: string, login: JwtLogin, deps: LoginDeps): Promise<JWTVerifyGetKey> {
   const tls = await watchLoginTls(login.tls ?? {}, deps);
-  const client = new HttpClient({ answerBytesMax: 4_194_304, resends: true });
+  const client = new HttpClient({ responseBytesMax: 4_194_304, resends: true });
   return createRemoteJWKSet(new URL(url), {
     [customFetch]: async (_url, { headers, signal }) => {
       const request = urlToRequest(url, Object.fromEntries(headers), tls());

@@ -42,7 +42,7 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
     const devices = { authenticate: withProvisioning(deps.node, devicesOf(deps.node).authenticate, 'with-tenants') };
     const revocations = deviceRevocationsOf(deps.node);
     const permissions = new DevicePermissions(deps);
-    const tenantDeps = { revocations, access: parts.access, rights: permissions };
+    const tenantDeps = { revocations, access: parts.access, permissions: permissions };
     return permissions.withClientIds(
       withTenantDevices(createDeviceLogin(devices, permissions), devices.authenticate, tenantDeps),
     );
@@ -61,8 +61,8 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
 function byAccount(access: Access, passwords: Passwords): Login {
   return ({ user = '', password = emptyBytes }) => {
     const key = access.keyOf(user);
-    const stored = access.passwordOf?.(user);
-    if (key === undefined && stored === undefined) return nextLogin;
+    const passwordHash = access.passwordOf?.(user);
+    if (key === undefined && passwordHash === undefined) return nextLogin;
     // The principal is fetched first, so that a change of the account during the password check revokes it.
     // `translates-tenants` states that the broker adds a tenant's prefix to names itself, so accounts of tenants are
     // accepted.
@@ -74,10 +74,10 @@ function byAccount(access: Access, passwords: Passwords): Login {
     // The client sends the account's key as its password. If the key was configured as a string, `key` is its SHA-256,
     // and otherwise the key itself, so both comparisons are tried.
     if (key !== undefined && (isSameSecret(sha256(password), key) || isSameSecret(password, key))) return admission;
-    if (stored === undefined) return badCredentials;
+    if (passwordHash === undefined) return badCredentials;
     return passwords
-      .check(stored, password, readLoginName(user).tenant)
-      .then((isCorrect) => (isCorrect && access.passwordOf?.(user) === stored ? admission : badCredentials));
+      .check(passwordHash, password, readLoginName(user).tenant)
+      .then((isCorrect) => (isCorrect && access.passwordOf?.(user) === passwordHash ? admission : badCredentials));
   };
 }
 
@@ -125,6 +125,6 @@ function createDeviceLogin(devices: Pick<Devices, 'authenticate'>, permissions: 
     if (admission.kind === 'refused') return admission;
     // `enrol` is set if the device has only the secret of its product, with which it may request one of its own.
     if (admission.pass?.enrol !== undefined) return admitEnrolling({ name: user }, enrolTopicsOf(user), admission.pass);
-    return { ...admission, ...permissions.of(user, admission.pass) };
+    return { ...admission, ...permissions.permissionsOf(user, admission.pass) };
   };
 }

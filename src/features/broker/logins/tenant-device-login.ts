@@ -18,8 +18,11 @@ import type { LoginPass } from '../../devices/api/login-pass.js';
 export interface TenantDeviceDeps {
   readonly access: Pick<Access, 'findTenant' | 'signalOfTenant'>;
   readonly revocations: Revocations;
-  readonly rights: Pick<DevicePermissions, 'isDevice'> & {
-    of(device: string, pass: LoginPass | undefined): BrokerRights & { readonly pass?: LoginPass | undefined };
+  readonly permissions: Pick<DevicePermissions, 'isDevice'> & {
+    permissionsOf(
+      device: string,
+      pass: LoginPass | undefined,
+    ): BrokerRights & { readonly pass?: LoginPass | undefined };
   };
 }
 
@@ -30,10 +33,10 @@ export interface TenantDeviceDeps {
 export function withTenantDevices(login: Login, authenticate: Authenticate, deps: TenantDeviceDeps): Login {
   return async (attempt) => {
     const { user = '' } = attempt;
-    const name = findTenant(user);
-    if (name === undefined) return login(attempt);
-    if (!deps.rights.isDevice(user)) return badCredentials;
-    return admitTenantDevice(deps, name, async () => {
+    const tenantName = findTenant(user);
+    if (tenantName === undefined) return login(attempt);
+    if (!deps.permissions.isDevice(user)) return badCredentials;
+    return admitTenantDevice(deps, tenantName, async () => {
       const admission = await authenticate(attempt);
       return admission.kind === 'refused' ? admission : { ...admission, user };
     });
@@ -45,7 +48,7 @@ export function withTenantDevices(login: Login, authenticate: Authenticate, deps
  * name the device as `user`.
  */
 export async function admitTenantDevice(
-  { access, revocations, rights }: TenantDeviceDeps,
+  { access, revocations, permissions: rights }: TenantDeviceDeps,
   name: string,
   check: () => Promise<Admission>,
 ): Promise<Verdict> {
@@ -54,16 +57,16 @@ export async function admitTenantDevice(
   // A tenant has a `phase` only while it is blocked. This test must precede `check`, which may register the device.
   if (tenant.phase !== undefined) return { kind: 'refused', reason: 'not-authorized' };
   // Taken before the check, so that a revocation during the check is noticed.
-  const [since, tenantRevoked] = [revocations.count, access.signalOfTenant(name)];
+  const [revocationCount, tenantRevoked] = [revocations.count, access.signalOfTenant(name)];
   const admission = await check();
   if (admission.kind === 'refused') return admission;
   const { pass, user = '' } = admission;
   if (findTenant(user) !== name || !rights.isDevice(user)) return badCredentials;
-  const revoked = firstRevoked(revocations.signalOf(user, since, pass?.secretSinceMs), tenantRevoked);
+  const revoked = firstRevoked(revocations.signalOf(user, revocationCount, pass?.secretSinceMs), tenantRevoked);
   const info = { name: user, scope: { tenant }, revoked };
   // `enrol` is set if the device has only the secret of its product, with which it may request one of its own.
   if (pass?.enrol !== undefined) return admitEnrolling(info, enrolTopicsOf(user), pass);
-  const granted = rights.of(user, pass);
+  const granted = rights.permissionsOf(user, pass);
   const grants = admissionToGrants({
     allows: ({ product, id }) => admission.allows({ product: toClusterName(name, product), id }),
     ...granted,

@@ -16,7 +16,7 @@ import { admitTenantDevice, type TenantDeviceDeps } from './tenant-device-login.
 /** The logins whose user name is a token. */
 export const tokenKinds: readonly string[] = ['thingsboard', 'device-tokens'];
 
-const provisionTopics = { ask: '/provision/request', answer: '/provision/response' };
+const provisionTopics = { request: '/provision/request', response: '/provision/response' };
 
 /**
  * Creates the broker's login methods `thingsboard` and `device-tokens`, in which a device sends its access token as the
@@ -41,9 +41,9 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
   const byToken = permissions.withClientIds(
     checkTokens(node, {
       isDevice: (user) => permissions.isDevice(user) && (givesOwnTopics || permissions.hasProtocols(user)),
-      of: (device, pass) =>
+      permissionsOf: (device, pass) =>
         givesOwnTopics
-          ? permissions.of(
+          ? permissions.permissionsOf(
               device,
               pass,
               isThingsBoard && permissions.hasProtocols(device) ? thingsBoardPermissions : undefined,
@@ -55,7 +55,7 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
     const { user = '', clientId, password } = attempt;
     const requestsToken = (user === '' ? clientId : user) === provisionUser && (password?.length ?? 0) === 0;
     // Provisioning needs a private response topic, because otherwise other clients could read the new token.
-    if (!requestsToken || !isPrivate(provisionTopics.answer) || !hasProvisioning(node)) return byToken(attempt);
+    if (!requestsToken || !isPrivate(provisionTopics.response) || !hasProvisioning(node)) return byToken(attempt);
     return admitEnrolling({ name: provisionUser }, provisionTopics, {
       untilMs: majorityMs(node.parts.clock) + enrolMs,
     });
@@ -63,7 +63,7 @@ export function createTokenLogin({ node, protocol }: LoginDeps, kinds: readonly 
 }
 
 /** A login in which the user name is the device's secret `accessToken`, and there is no password. */
-function checkTokens(node: HostNode, permissions: TenantDeviceDeps['rights']): Login {
+function checkTokens(node: HostNode, permissions: TenantDeviceDeps['permissions']): Login {
   return (attempt) => {
     const { user = '', password, remote, clientId, certificate } = attempt;
     if (user === '' || (password?.length ?? 0) > 0) return nextLogin;
@@ -76,7 +76,7 @@ function checkTokens(node: HostNode, permissions: TenantDeviceDeps['rights']): L
         isToken: true,
       });
       if (admission.kind === 'admitted') {
-        return { ...admission, ...permissions.of(admission.user ?? '', admission.pass) };
+        return { ...admission, ...permissions.permissionsOf(admission.user ?? '', admission.pass) };
       }
       // The form `TOKEN@tenant` is tried second, because an ordinary token may also contain `@`, and must not be
       // mistaken for a tenant's.
@@ -86,17 +86,17 @@ function checkTokens(node: HostNode, permissions: TenantDeviceDeps['rights']): L
     // A client with a valid certificate may send an ordinary user name, which is meant for a later login method and
     // looks like a wrong token here. So its failures are counted under its certificate's name, and above the limit it
     // goes on to the next method instead of being refused.
-    const names = certificate?.authorized === true ? certificate.names : undefined;
-    const account = names === undefined ? '' : `certificate ${names[0] ?? ''}`;
+    const certificateNames = certificate?.authorized === true ? certificate.names : undefined;
+    const failureCountKey = certificateNames === undefined ? '' : `certificate ${certificateNames[0] ?? ''}`;
     // The broker limits wrong passwords, but does not know that this user name is a secret, so the limit is applied
     // here.
-    return guessesOf(node).guard({ way: 'mqtt', remote, account, client: clientId, secret }, check, {
+    return guessesOf(node).guard({ way: 'mqtt', remote, account: failureCountKey, client: clientId, secret }, check, {
       // Returns true for a correct token, false for a wrong guess, and `undefined` if the result says nothing about the
       // token. A user name from the client's own certificate is not a guess.
-      isRight: ({ kind }) =>
-        kind === 'admitted' || (kind === 'next' && names?.includes(user) !== true ? false : undefined),
+      isSecretCorrect: ({ kind }) =>
+        kind === 'admitted' || (kind === 'next' && certificateNames?.includes(user) !== true ? false : undefined),
       // The result while there are too many wrong guesses.
-      held: () => (names === undefined ? { kind: 'refused', reason: 'unavailable' } : nextLogin),
+      held: () => (certificateNames === undefined ? { kind: 'refused', reason: 'unavailable' } : nextLogin),
     });
   };
 }
@@ -105,11 +105,11 @@ function checkTokens(node: HostNode, permissions: TenantDeviceDeps['rights']): L
 async function checkTenantToken(
   node: HostNode,
   user: string,
-  permissions: TenantDeviceDeps['rights'],
+  permissions: TenantDeviceDeps['permissions'],
 ): Promise<Verdict> {
   const { tenant, account: token } = readLoginName(user);
   if (tenant === undefined) return badCredentials;
-  const deps = { access: node.parts.access, revocations: deviceRevocationsOf(node), rights: permissions };
+  const deps = { access: node.parts.access, revocations: deviceRevocationsOf(node), permissions: permissions };
   return admitTenantDevice(deps, tenant, async () => (await loadDevices(node)).admitByToken(token, tenant));
 }
 

@@ -8,7 +8,7 @@ import type { Delivery } from './delivery.js';
  * So a retained message at QoS 0 is held back until the queued one has left the queue. Only the latest message is held
  * behind each queued one, and `onReplaced` gets those that it displaces.
  */
-export class HeldChanges {
+export class HeldRetainedMessages {
   /** The last queued retained message of each topic. */
   readonly #lastQueued = new Map<string, Delivery>();
   /** Maps a queued message to the message that is held behind it. */

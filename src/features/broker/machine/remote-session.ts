@@ -30,7 +30,7 @@ export class RemoteSession implements ClientSession {
   readonly subscriptions: SmallMap<string, Subscription> = new SmallMap();
   expiryMs = 0;
   /** Number of messages in flight from this node to the session's queue in the slot. */
-  givenCount = 0;
+  forwardedToSlotCount = 0;
   readonly #effects: RemoteSessionEffects;
   /**
    * The acknowledgement that is expected from the client, by packet identifier. `none` means that the client waits for
@@ -48,7 +48,7 @@ export class RemoteSession implements ClientSession {
   /** Packet identifiers of the client's QoS 2 messages that await PUBREL. */
   #incoming: Set<number> | undefined;
   /** The highest `place` received from the slot. A notice at or below it is a duplicate or a PUBREL. */
-  #lastPlace = 0;
+  #lastSequence = 0;
   /**
    * Number of acknowledgements sent with `mayWait` since the last urgent one. The slot may still count their messages
    * as in flight.
@@ -70,7 +70,7 @@ export class RemoteSession implements ClientSession {
   }
 
   get queuedCount(): number {
-    return this.#buffered.length + this.givenCount;
+    return this.#buffered.length + this.forwardedToSlotCount;
   }
 
   attach(link: SessionLink): void {
@@ -100,9 +100,9 @@ export class RemoteSession implements ClientSession {
   onSend(notice: SendNotice, message: Message | undefined): void {
     // `previous` is the `place` of the packet before this one. If that never arrived, packets were lost while the
     // slot's owner considered this node dead. The slot resends them all after this node next reports its connections.
-    if (notice.previous > this.#lastPlace) return;
-    if (notice.place > this.#lastPlace) {
-      this.#lastPlace = notice.place;
+    if (notice.previous > this.#lastSequence) return;
+    if (notice.place > this.#lastSequence) {
+      this.#lastSequence = notice.place;
       this.#buffered.push({ notice, message });
       this.proceed();
       return;

@@ -112,7 +112,7 @@ export class Router {
     const targets = this.#cache.get(message.topic) ?? this.#find(message.topic);
     // With several receivers, the message caches its encoded packets in `templates`, so that it is encoded only once.
     if (targets.length > 1) message.templates ??= [];
-    let shared: Delivery | undefined;
+    let sharedDelivery: Delivery | undefined;
     for (const target of targets) {
       const { session } = target;
       if (target.hasNoLocal && session.clientId === message.publisher) {
@@ -122,8 +122,8 @@ export class Router {
         if (allowed.length > 0) deliver(toTarget(session, allowed), message, now);
       } else if (target.plain === defaultOptions && (message.qos === 0 || target.qos === 0) && !message.retain) {
         // A delivery at QoS 0 has no state, so all clients can share one object.
-        shared ??= new Delivery(message, 0, defaultOptions);
-        session.deliver(shared, now);
+        sharedDelivery ??= new Delivery(message, 0, defaultOptions);
+        session.deliver(sharedDelivery, now);
       } else deliver(target, message, now);
     }
     return targets.length;

@@ -6,7 +6,7 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 import { SmallMap } from '../../../base/collections/small-map.js';
 import type { Delivery } from './delivery.js';
-import { HeldChanges } from './held-changes.js';
+import { HeldRetainedMessages } from './held-changes.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
 import { findPropertiesCost, heapCosts } from '../../../cluster/access/machine/quotas.js';
 import type { Holding, UsageRefusal } from '../../../cluster/access/usage.js';
@@ -145,7 +145,7 @@ export class Session {
   /** Packet identifiers of the client's QoS 2 messages between PUBLISH and PUBREL. */
   #incoming: Set<number> | undefined;
   /** Retained QoS 0 messages that wait behind a queued message of the same topic, so that they do not overtake it. */
-  #held: HeldChanges | undefined;
+  #held: HeldRetainedMessages | undefined;
   #lastId = 0;
   /** Number of deliveries that count towards the Receive Maximum of the current link (`isCounted`). */
   #unacknowledged = 0;
@@ -373,7 +373,7 @@ export class Session {
     const { payload } = delivery.message;
     const fits = (this.#maybeExpired?.length ?? 0) < queueMax && this.#queueBytes + payload.length <= queueBytesMax;
     if (!fits || this.#observer.isExpiryUncertain?.(delivery) !== true) return false;
-    if (this.#findRefusal(delivery) !== undefined) return false;
+    if (this.#findCapacityRefusal(delivery) !== undefined) return false;
     (this.#maybeExpired ??= []).push(delivery);
     this.#chargeQueued(delivery, 1);
     return true;
@@ -464,7 +464,7 @@ export class Session {
     }
     // A message that replaces a dropped one, and is no larger, needs no extra capacity.
     const grows = this.queuedCount >= countBefore || delivery.message.keptBytes > freedBytes;
-    const refusal = grows ? this.#findRefusal(delivery) : undefined;
+    const refusal = grows ? this.#findCapacityRefusal(delivery) : undefined;
     if (refusal !== undefined) {
       this.#holding?.usage.reportLoss(refusal.why);
       this.#observer.onDropped(this, delivery, 'queue-full');
@@ -476,7 +476,7 @@ export class Session {
     // whose live QoS 0 messages never pass through here, or to a message of a shared subscription, which may still go
     // to another member.
     if (delivery.message.retain && delivery.stored === undefined && delivery.shared === undefined) {
-      this.#held ??= new HeldChanges((replaced) => this.#observer.onDropped(this, replaced, 'not-reading'));
+      this.#held ??= new HeldRetainedMessages((replaced) => this.#observer.onDropped(this, replaced, 'not-reading'));
       this.#held.onQueued(delivery);
     }
     this.#observer.onDelivery(this, delivery);
@@ -489,7 +489,7 @@ export class Session {
    * client's message for a stored session is checked only against a higher, last-resort limit. Other messages get the
    * normal limit, including those that do not come from a client (an empty `publisher`).
    */
-  #findRefusal({ stored, qos, message: { publisher, keptBytes } }: Delivery): UsageRefusal | undefined {
+  #findCapacityRefusal({ stored, qos, message: { publisher, keptBytes } }: Delivery): UsageRefusal | undefined {
     const holding = this.#holding;
     if (stored === undefined || publisher === '') return holding?.findRefusal('queued', keptBytes);
     if (qos > 0 && this.#observer.isStrict === true) {
@@ -534,13 +534,13 @@ export class Session {
   }
 
   /**
-   * Charges the memory of a message's properties and topic. Many sessions can share a message, so `share` counts it
+   * Charges the memory of a message's properties and topic. Many sessions can share a message, so `countSharedMessage` counts it
    * only once for each user or tenant.
    */
   #chargeProperties({ message }: Delivery, sign: 1 | -1): void {
     const textBytes = message.propertyBytes + 2 * message.topic.length;
     const bytes = findPropertiesCost(textBytes, message.properties?.userProperties?.length ?? 0);
-    if (bytes > 0) this.#holding?.share(message, sign, bytes);
+    if (bytes > 0) this.#holding?.countSharedMessage(message, sign, bytes);
   }
 
   #compactQueue(): void {

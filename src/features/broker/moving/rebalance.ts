@@ -18,7 +18,7 @@ interface NodeClientCount {
    * Number of clients that the broker may still disconnect. It starts as the number of movable clients, so that no
    * client has to move twice.
    */
-  budget: number;
+  movableCount: number;
 }
 
 /** A node may exceed the mean by this fraction, or by `toleratedClients`. */
@@ -68,7 +68,7 @@ export class Rebalance {
         throw new ClusterError('unavailable', `the broker of ${node} does not respond; try again`);
       }
       const { clients, wills } = load;
-      return { node, before: clients, clients, budget: this.#withWills ? clients : clients - wills };
+      return { node, before: clients, clients, movableCount: this.#withWills ? clients : clients - wills };
     });
     let outcome: Outcome | undefined = this.#isBalanced ? 'balanced' : undefined;
     for (let size = firstRoundSize; outcome === undefined; size *= roundGrowth) outcome = await this.#runRound(size);
@@ -101,9 +101,9 @@ export class Rebalance {
       this.#disconnected,
     ];
     const plan = this.#brokers.map(
-      (broker) => [broker, Math.min(size, broker.budget, Math.floor(broker.clients - mean))] as const,
+      (broker) => [broker, Math.min(size, broker.movableCount, Math.floor(broker.clients - mean))] as const,
     );
-    for (const [broker, count] of plan) await this.#shed(broker, count, to);
+    for (const [broker, count] of plan) await this.#moveClientsFrom(broker, count, to);
     const count = this.#disconnected - disconnectedBefore;
     if (count === 0) return this.#findEarlyEnd() ?? 'unmovable';
     await this.#awaitReturn(totalBefore);
@@ -119,14 +119,14 @@ export class Rebalance {
    * Makes one broker disconnect up to `requested` clients and refer them to the nodes `to`, as fast as the logins
    * allow.
    */
-  async #shed(broker: NodeClientCount, requested: number, to: readonly string[]): Promise<void> {
+  async #moveClientsFrom(broker: NodeClientCount, requested: number, to: readonly string[]): Promise<void> {
     for (let left = requested; left > 0;) {
       const pressure = await this.#poll();
       if (this.#findEarlyEnd() !== undefined) return;
       const count = Math.min(left, this.#pace.take(this.#node.parts.clock.now(), pressure));
       const moved = count === 0 ? 0 : await this.#requestMove(broker.node, { count, to, withWills: this.#withWills });
       this.#disconnected += moved;
-      broker.budget -= moved;
+      broker.movableCount -= moved;
       // A broker that moves fewer clients than requested has no more that it can move.
       left = moved < count ? 0 : left - moved;
     }

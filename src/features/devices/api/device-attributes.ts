@@ -28,7 +28,7 @@ export async function readCompleteInfo(
 ): Promise<DeviceInfo & { isWantedUnknown: boolean }> {
   // `mayLackEntry` means that no entry was found, but the node that now owns the device's record has started without
   // the earlier records. If some nodes are unreachable, they may still have the entry.
-  const info = await (await loadDevices(node)).getWithDoubts(name);
+  const info = await (await loadDevices(node)).getWithUncertainty(name);
   if (!info.mayLackEntry || node.cluster.partition.lostCount === 0) return info;
   throw new ClusterError('unavailable', 'the entry of the device may be on nodes that are out of reach');
 }
@@ -37,7 +37,7 @@ export async function readCompleteInfo(
  * Yields the devices that match the selectors in `scope`, such as `site=north`, in pages of `limit` devices. Starts the
  * device directory if no node runs it.
  */
-export async function* eachSelected(
+export async function* eachPageOfDevices(
   node: HostNode,
   scope: readonly string[],
   limit: number,

@@ -71,8 +71,8 @@ export function receiveEdgeStates(
     let devices: EdgeDevices | undefined;
     // Tracks the devices and memory that this stream uses, and counts them towards the quotas of the edge's account
     // until it is closed.
-    const holding = usageOf(node).open(edge);
-    const hasMemoryFor = createHeapCheck(holding);
+    const edgeUsage = usageOf(node).open(edge);
+    const hasMemoryFor = createHeapCheck(edgeUsage);
     latestStreamByEdge.set(name, states);
     try {
       yield true;
@@ -81,17 +81,17 @@ export function receiveEdgeStates(
           name,
           prefix: edge.scope.prefix ?? '',
           mayReportState: (device) => mayReportState(edge, device) && hasMemoryFor(device),
-          quota: edge.quotas.devicesMax === undefined ? undefined : holding,
+          quota: edge.quotas.devicesMax === undefined ? undefined : edgeUsage,
           mayReport: (device) => edge.allows('edge-publish', reportTopic(device)),
           // `answer` is the permission to handle requests on a topic.
           mayCommand: (topic) => edge.allows('answer', topic),
         });
         // Enters the item in the directory. The result, if any, requests latest values from the edge.
-        const request = await devices.take(state);
+        const request = await devices.receive(state);
         if (request !== undefined) yield request;
       }
     } finally {
-      holding.close();
+      edgeUsage.close();
       if (latestStreamByEdge.get(name) === states) latestStreamByEdge.delete(name);
       await devices?.end(() => latestStreamByEdge.has(name));
     }

@@ -22,7 +22,7 @@ import { followTopics } from './protocol-topics.js';
  */
 export async function followLabels(node: HostNode): Promise<void> {
   followerOf(node);
-  await followTopics(node).firstRound;
+  await followTopics(node).firstFetch;
 }
 
 /**

@@ -74,15 +74,15 @@ export interface NodeGateway {
  */
 export function createGateway(node: HostNode, options: NodeGatewayOptions): NodeGateway {
   checkRunning(node);
-  return new GatewayOnNode(node, read(nodeGatewayFields, options, { of: 'createGateway' }));
+  return new GatewayOnNode(node, read(nodeGatewayFields, options, { ownerName: 'createGateway' }));
 }
 
 /** A gateway that stops when its node stops. Until it has started, `address` returns the requested listen address. */
 export class GatewayOnNode implements NodeGateway {
   readonly #node: HostNode;
   readonly #options: NodeGatewayOptions;
-  readonly #listen: Address | undefined;
-  #open: OpenGateway | undefined;
+  readonly #requestedAddress: Address | undefined;
+  #opened: OpenGateway | undefined;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
   /** Unregisters the hook that stops this gateway when the node stops. */
@@ -101,11 +101,11 @@ export class GatewayOnNode implements NodeGateway {
     this.#publishAddress = publishAddress;
     this.#node = toBuiltInNode(node);
     this.#options = options;
-    this.#listen = typeof options.component === 'function' ? listen : options.component.local;
+    this.#requestedAddress = typeof options.component === 'function' ? listen : options.component.local;
   }
 
   get address(): string {
-    const address = this.#open?.component.local ?? this.#listen;
+    const address = this.#opened?.component.local ?? this.#requestedAddress;
     if (address !== undefined) return addressToText(address);
     throw new ClusterError('not-started', 'the gateway has no address yet; await start() first');
   }
@@ -121,7 +121,7 @@ export class GatewayOnNode implements NodeGateway {
   }
 
   stats(): GatewayStats {
-    return this.#open?.gateway.stats() ?? { counters: createGatewayCounters(), network: {}, lastRefused: undefined };
+    return this.#opened?.gateway.stats() ?? { counters: createGatewayCounters(), network: {}, lastRefused: undefined };
   }
 
   async #start(): Promise<void> {
@@ -129,7 +129,7 @@ export class GatewayOnNode implements NodeGateway {
     this.#removeStopHook = this.#node.parts.onStop('gateway', () => this.stop());
     try {
       await this.#node.startup.whenReady();
-      this.#open = await openGateway(this.#node, this.#options);
+      this.#opened = await openGateway(this.#node, this.#options);
       // Stop hooks run in reverse order. Registering this one again makes the node stop the gateway before the rules
       // that started during the wait above, so that those rules still get its last messages.
       if (this.#node.state === 'running') {
@@ -145,8 +145,8 @@ export class GatewayOnNode implements NodeGateway {
       this.#removeRefusalListener = onClientsRefused(this.#node, () => {
         this.stop().catch((error: unknown) => this.#node.parts.logger.error('a gateway failed to stop', { error }));
       });
-      await this.#open.start();
-      this.#unpublishAddress = this.#publishAddress?.(this.#open.component.local);
+      await this.#opened.start();
+      this.#unpublishAddress = this.#publishAddress?.(this.#opened.component.local);
     } catch (error) {
       this.#removeStopHook();
       this.#removeRefusalListener?.();
@@ -160,7 +160,7 @@ export class GatewayOnNode implements NodeGateway {
     this.#removeStopHook?.();
     this.#removeRefusalListener?.();
     this.#unpublishAddress?.();
-    await this.#open?.stop();
+    await this.#opened?.stop();
   }
 }
 
@@ -196,13 +196,13 @@ export async function openGateway(
     const { device, secret, verify } = deviceLogin;
     const account = `${device.product}/${device.id}`;
     const bytes = secret === undefined || verify !== undefined ? undefined : textToBytes(secret);
-    // A login with a secret or a signature goes through the node's protection against password guessing. `isRight`
+    // A login with a secret or a signature goes through the node's protection against password guessing. `isSecretCorrect`
     // tells it whether the secret was correct (`undefined` if unknown), and `held` gives the verdict for an attempt
     // that it throttles.
     const verdict = await ((secret ?? verify) === undefined
       ? devices.login(deviceLogin)
       : guessesOf(node).guard({ way: 'devices', remote, account, secret: bytes }, () => devices.login(deviceLogin), {
-          isRight: (result) => (result === 'unavailable' ? undefined : result === 'admitted'),
+          isSecretCorrect: (result) => (result === 'unavailable' ? undefined : result === 'admitted'),
           held: () => 'unavailable' as const,
         }));
     // `undefined` means that the device is admitted.
@@ -228,7 +228,7 @@ export async function openGateway(
       ...requestHandlersOf(node, devices),
       revocations: deviceRevocationsOf(node),
       products: productsOf(node),
-      notes: historyNotesOf(node),
+      history: historyNotesOf(node),
       usage: usageOf(node),
       acknowledgements: gatewayMetrics.acknowledgementDuration.in(parts.metrics, { transport: component.kind }),
       payerOf,

@@ -30,13 +30,13 @@ export interface NotesDeps {
   readonly durablePublisher: Sinks | undefined;
   readonly log: Pick<LimitedLog, 'warn'>;
   /** Returns true if other nodes may record a history that this node does not know about. */
-  readonly isOnElsewhere: () => boolean;
+  readonly mayRunOnOtherNode: () => boolean;
 }
 
 /**
  * With this header, an event goes only to subscriptions that name its topic explicitly, and not to catch-all patterns.
  */
-const headers = { [traceTopicHeader]: '' };
+const internalEventHeaders = { [traceTopicHeader]: '' };
 
 /**
  * Publishes commands and alarm changes as internal events, called notes, so that the device history can record them
@@ -57,7 +57,7 @@ export class HistoryNotes {
 
   /** False if it is certain that no product has a history. */
   get isOn(): boolean {
-    return this.#hasHistory !== undefined || this.#deps.isOnElsewhere();
+    return this.#hasHistory !== undefined || this.#deps.mayRunOnOtherNode();
   }
 
   /** Called by the `history` feature to enable notes. */
@@ -66,7 +66,7 @@ export class HistoryNotes {
   }
 
   isRecorded(product: string): boolean {
-    return this.#hasHistory?.(product) === true || this.#deps.isOnElsewhere();
+    return this.#hasHistory?.(product) === true || this.#deps.mayRunOnOtherNode();
   }
 
   /**
@@ -80,13 +80,13 @@ export class HistoryNotes {
     const warn = (error: unknown): void => log.warn('the history is missing a command or an alarm', { topic, error });
     try {
       if (durablePublisher === undefined) {
-        bus().publish(topic, value, { headers });
+        bus().publish(topic, value, { headers: internalEventHeaders });
         return true;
       }
       // Both calls wait until the note is stored, which is the outcome `kept`. `keepOutput` also deduplicates by id.
       const outcome = await (id === undefined
-        ? durablePublisher.keep(topic, value, { headers })
-        : durablePublisher.keepOutput(topic, value, { headers, id }).outcome);
+        ? durablePublisher.keep(topic, value, { headers: internalEventHeaders })
+        : durablePublisher.keepOutput(topic, value, { headers: internalEventHeaders, id }).outcome);
       if (outcome.kind !== 'kept') warn(outcome.error);
       return outcome.kind !== 'retry';
     } catch (error) {
@@ -104,6 +104,7 @@ export const historyNotesOf = perNode('notes for the history', (host) => {
     log: new LimitedLog(logger, clock),
     // A node without a data directory cannot have the `history` option, so it checks whether a peer runs the history
     // service.
-    isOnElsewhere: () => host.storage === undefined && host.clusterParts.rpc.instances('scalebus.history').length > 0,
+    mayRunOnOtherNode: () =>
+      host.storage === undefined && host.clusterParts.rpc.instances('scalebus.history').length > 0,
   });
 });

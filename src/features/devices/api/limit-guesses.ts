@@ -22,21 +22,29 @@ export interface ThrottledLogin {
  */
 export function guardLogin<Result>(
   guesses: GuessLimit,
-  way: LoginAttempt['way'],
-  attempt: ConnectAttempt & Pick<LoginAttempt, 'hidesAccount' | 'isClientName'>,
+  entryPoint: LoginAttempt['way'],
+  attempt: ConnectAttempt & Pick<LoginAttempt, 'hidesAccount' | 'countsByClientId'>,
   check: () => Result | Promise<Result>,
 ): Promise<Result | ThrottledLogin> {
   // Wrong secrets are counted per user name and per remote address. With `isClientName` they are also counted per
   // client id. That is the default, because a login may look up the secret by client id and accept any user name, so an
   // attacker could avoid the limit by changing the user name. `hidesAccount` keeps a user name that may be a token out
   // of the log.
-  const { remote, user = '', clientId, password, hidesAccount, isClientName = true } = attempt;
+  const { remote, user = '', clientId, password, hidesAccount, countsByClientId: isClientName = true } = attempt;
   // A transport without client ids uses the user name or the remote address as the client id. Omit it then, because
   // those two are already counted.
-  const client = clientId === remote || (way === 'devices' && clientId === user) ? undefined : clientId;
-  const login = { way, remote, account: user, hidesAccount, client, isClientName, secret: password };
+  const client = clientId === remote || (entryPoint === 'devices' && clientId === user) ? undefined : clientId;
+  const login = {
+    way: entryPoint,
+    remote,
+    account: user,
+    hidesAccount,
+    client,
+    countsByClientId: isClientName,
+    secret: password,
+  };
   return guesses.guard<Result | ThrottledLogin>(login, check, {
-    isRight: isSecretCorrect,
+    isSecretCorrect: isSecretCorrect,
     // The result for an attempt that is throttled.
     held: (isExpired) => ({ kind: 'refused', reason: isExpired ? 'bad-credentials' : 'unavailable' }),
   });

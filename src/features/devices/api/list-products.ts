@@ -12,11 +12,11 @@ import type { ProductModel } from './product.js';
  * Lists the products that a CLI command may see. If no node serves devices yet, they are read from the product
  * resources and have only `properties`.
  */
-export async function listProducts(work: GuestCommandRuntime): Promise<readonly ProductModel[]> {
-  if ((await work.nodesOf(productsWire.service)).length > 0) return work.call(productsWire, undefined);
+export async function listProducts(runtime: GuestCommandRuntime): Promise<readonly ProductModel[]> {
+  if ((await runtime.nodesOf(productsWire.service)).length > 0) return runtime.call(productsWire, undefined);
   // `get` is the RPC method that lists resources.
-  if ((await work.nodesOf(get.service)).length === 0) return [];
-  return (await work.call(get, { filter: 'product' })).map(resourceToProduct);
+  if ((await runtime.nodesOf(get.service)).length === 0) return [];
+  return (await runtime.call(get, { filter: 'product' })).map(resourceToProduct);
 }
 
 /**
@@ -29,7 +29,7 @@ function resourceToProduct({ id, text }: ResourceInfo): ProductModel {
   const values = document?.values((file) => file);
   // The parser of products needs the document in two forms: `value` as YAML interprets it (`007` is 7), and `typed`
   // with each scalar as the user typed it (`'007'`). Reduce both to the field `properties`.
-  const [value, typed] = [values?.value, values?.typed].map((all) => ({
+  const [value, typed] = [values?.value, values?.asWritten].map((all) => ({
     kind: 'product',
     properties: readField(all, 'properties'),
   }));

@@ -12,8 +12,8 @@ import type { ProductModel } from './product.js';
 export function* readProductDocument({
   name,
   fields,
-  texts,
-  source,
+  texts: fieldsAsWritten,
+  source: yamlText,
   tenant,
   isDraft,
 }: ResourceDocument): Sliced<ProductModel> {
@@ -22,14 +22,14 @@ export function* readProductDocument({
     model = yield* readProductInSlices(
       { ...fields, kind: 'product', name },
       name,
-      texts,
+      fieldsAsWritten,
       // Secrets in the document may refer to variables. A tenant must not read those of the node, so it gets an empty
       // set in place of the default.
       tenant === undefined ? undefined : {},
     );
   } catch (error) {
     // Add the line and column of each problem.
-    throw locateError(source, [], error);
+    throw locateError(yamlText, [], error);
   }
   // `provisioning.key` enables the provisioning protocol of the ThingsBoard platform. Its request has only that key and
   // names no tenant, so a tenant cannot use it. Only a document that is being submitted (`isDraft`) is rejected. A

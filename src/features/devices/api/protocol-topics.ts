@@ -44,11 +44,11 @@ export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined
   // level.
   const isUnclaimed = ({ topic }: TopicOwner): boolean =>
     declared.findDevice(topic) === undefined && !deviceLevels.has(topic.split('/', 3)[2] ?? '');
-  let offered: readonly TopicOwner[] | undefined;
+  let lastAnnounced: readonly TopicOwner[] | undefined;
   const stopPolling = every(node.parts.clock, announcePollIntervalMs, () => {
-    if (offered === listAnnounced()) return;
-    offered = listAnnounced();
-    offer.replace([...owners, ...offered.filter(isUnclaimed)]);
+    if (lastAnnounced === listAnnounced()) return;
+    lastAnnounced = listAnnounced();
+    offer.replace([...owners, ...lastAnnounced.filter(isUnclaimed)]);
   });
   return () => {
     stopPolling();
@@ -60,12 +60,12 @@ export function offerTopics(node: HostNode, protocol: DeviceProtocol | undefined
  * Caches the topics of all brokers of the cluster on this node, because the permission check of a message is
  * synchronous.
  */
-export function followTopics(node: HostNode): TopicFollower {
-  return hostOf(node).keep('topics of protocols', () => new TopicFollower(node));
+export function followTopics(node: HostNode): TopicCache {
+  return hostOf(node).keep('topics of protocols', () => new TopicCache(node));
 }
 
 /** Handle for the advertised topics of one running broker. */
-interface Offer {
+interface Advertisement {
   readonly replace: (owners: readonly TopicOwner[]) => void;
   readonly end: Unlisten;
 }
@@ -98,9 +98,9 @@ const announcePollIntervalMs = 500;
  * Advertises the topics of this node's brokers, fetches those of the other nodes, and passes all of them to the
  * permission checks.
  */
-class TopicFollower {
+class TopicCache {
   /** Resolves when the brokers that were already running have responded or failed to respond. */
-  readonly firstRound: Promise<unknown>;
+  readonly firstFetch: Promise<unknown>;
   readonly #node: HostNode;
   readonly #localOffers = new Set<{ owners: readonly TopicOwner[] }>();
   /**
@@ -123,10 +123,10 @@ class TopicFollower {
       unlisten();
       this.#stopRetries?.();
     });
-    this.firstRound = this.#refresh();
+    this.firstFetch = this.#refresh();
   }
 
-  offer(owners: readonly TopicOwner[]): Offer {
+  offer(owners: readonly TopicOwner[]): Advertisement {
     const offered = { owners };
     this.#localOffers.add(offered);
     this.#register();

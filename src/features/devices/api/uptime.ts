@@ -60,9 +60,9 @@ const stallMs = 10_000;
  * good, and timeouts must not be extended forever. Any ready node then counts as listening, because devices can also
  * report through other clusters, bridges and programs.
  */
-const gatewayAwaitedMs = 3_600_000;
+const gatewayOutageMsMax = 3_600_000;
 /** A gateway that restarts within this time causes no warning. */
-const restartMs = 60_000;
+const gatewayRestartGraceMs = 60_000;
 const noGatewayMessage =
   'no node listens for devices any more, so their timeouts and alarms wait for up to an hour: start the broker or the listener again';
 
@@ -133,7 +133,8 @@ class NodeUptime implements Uptime {
     const dueAt = now - overdueMs;
     // The deadline of the timeout when the outages since its start are not counted.
     const endAt = this.#uptimeSpans.findEndMs(dueAt - waitMs, dueAt, this.#updatedAt, needsLogin);
-    const isGatewayMissing = !this.#isUp && this.#registration !== undefined && now - this.#gatewaySeenAt > restartMs;
+    const isGatewayMissing =
+      !this.#isUp && this.#registration !== undefined && now - this.#gatewaySeenAt > gatewayRestartGraceMs;
     if (isGatewayMissing && endAt > now) this.#errorLog.warn(noGatewayMessage, '', {});
     // During an outage or while spans are being fetched, a peer may still report that it was listening, which would
     // shorten the delay. Cap the delay then, so that the caller asks again soon.
@@ -162,19 +163,21 @@ class NodeUptime implements Uptime {
     const gateways = instances.filter(({ id }) => id.startsWith('gateway'));
     const hasStalled = now - this.#updatedAt > stallMs;
     // After an outage or a stall, forget who was queried, so that the spans of all peers are fetched again.
-    const queriedNodes = this.#isUp && !hasStalled ? this.#queriedNodes : undefined;
+    const alreadyQueried = this.#isUp && !hasStalled ? this.#queriedNodes : undefined;
     if (gateways.length > 0) this.#gatewaySeenAt = now;
-    const listening = now - this.#gatewaySeenAt < gatewayAwaitedMs ? gateways : instances;
+    const listening = now - this.#gatewaySeenAt < gatewayOutageMsMax ? gateways : instances;
     this.#isUp = listening.length > 0;
     if (this.#isUp) {
       const fromAt = hasStalled ? now : this.#updatedAt;
       this.#uptimeSpans.add([[fromAt, now]]);
       // If all listening nodes are busy, record a period of queueing logins. It extends beyond the next tick, because
       // otherwise a timer could expire between two ticks.
-      if (listening.every(({ id }) => id.endsWith('-busy'))) this.#uptimeSpans.addQueue([fromAt, now + 2 * tickMs]);
+      if (listening.every(({ id }) => id.endsWith('-busy'))) {
+        this.#uptimeSpans.addLoginBacklog([fromAt, now + 2 * tickMs]);
+      }
       this.#queriedNodes = new Set(instances.map(({ node }) => node));
       for (const node of this.#queriedNodes) {
-        if (node !== name && queriedNodes?.has(node) !== true) void this.#fetchSpans(node);
+        if (node !== name && alreadyQueried?.has(node) !== true) void this.#fetchSpans(node);
       }
     }
     this.#updatedAt = now;

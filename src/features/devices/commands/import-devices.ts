@@ -37,7 +37,7 @@ type Counts = Record<Result | 'bad', number>;
 type Put<PutResult> = (row: { device: string; entry: DeviceEntry }) => Promise<PutResult>;
 /** The outcome of one row: the response of the device directory, or an error. */
 type RowOutcome<PutResult> = { readonly line: number; readonly device?: string } & (
-  | { readonly answer: PutResult }
+  | { readonly response: PutResult }
   | { readonly error: ClusterError }
 );
 
@@ -75,7 +75,7 @@ export async function importDevices(
 ): Promise<void> {
   const counts: Counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
   for await (const row of putRows(work, path, flags, store)) {
-    if ('answer' in row) counts[row.answer] += 1;
+    if ('response' in row) counts[row.response] += 1;
     else {
       const text = `${path}:${row.line}: ${withoutCode(row.error.message)}`;
       if (!rowErrorCodes.has(row.error.code)) {
@@ -113,10 +113,10 @@ export async function dryRunImport(
       const { code, message } = row.error;
       if (!rowErrorCodes.has(code) && !abortingErrorCodes.has(code)) throw row.error;
       refuse(row, withoutCode(message) + (abortingErrorCodes.has(code) ? '; this would end the import' : ''));
-    } else if (added >= (row.answer.room ?? Infinity)) {
+    } else if (added >= (row.response.room ?? Infinity)) {
       refuse(row, `the device is not added: ${tenantFullMessage}; this would end the import`);
     } else {
-      const { line, device = '', answer } = row;
+      const { line, device = '', response: answer } = row;
       const { result, changes } = answer;
       counts[result] += 1;
       if (answer.room !== undefined) addedByTenant.set(tenant, added + 1);
@@ -157,7 +157,7 @@ async function* putRows<PutResult>(
     }
     typoDetector.add(row);
     try {
-      return { line, device, answer: await put({ device, entry }) };
+      return { line, device, response: await put({ device, entry }) };
     } catch (cause) {
       return { line, device, error: ClusterError.from(cause, 'internal') };
     }

@@ -25,7 +25,7 @@ export const protocolOperations = [
       product: flag('--product <FILE>', 'also check the values against this model'),
       json,
     }),
-    noAddress: 'It loads a JavaScript module. It needs no node.',
+    whyNoEndpoint: 'It loads a JavaScript module. It needs no node.',
     run: async (work, input) => {
       const { tryProtocol } = await import('./try-protocol.js');
       if (!(await tryProtocol(work, input.protocol, input))) throw new CommandFailure(exitCodes.failed);
@@ -35,7 +35,7 @@ export const protocolOperations = [
     summary: 'get the included profiles as YAML, by name',
     http: 'GET /api/profiles',
     right: ['view', 'devices'],
-    answer: async () => Object.fromEntries(await loadProfiles()),
+    handleHttp: async () => Object.fromEntries(await loadProfiles()),
     commands: ['protocol show'],
   }),
   defineLocalCommand({
@@ -56,7 +56,7 @@ export const protocolOperations = [
     right: ['manage', 'resources'],
     audit: false,
     // A source that has `text` is never read from disk, so `file` is only a name here.
-    answer: async ({ name = '', text }, { clock }) =>
+    handleHttp: async ({ name = '', text }, { clock }) =>
       (await import('../products/product-files.js')).readSentProducts(clock, { file: name || 'product', text }),
     commands: ['product show'],
   }),

@@ -17,7 +17,7 @@ import type { DeviceEntry } from '../api.js';
 import type { ProductModel, ValueModel } from '../api/product.js';
 import { isRounded, restTitle, unprotectCell } from './device-cells.js';
 import { type Column, findColumns } from './device-columns.js';
-import { checkOneNumber, SettingFormats, withSettings } from './setting-cells.js';
+import { checkUnambiguousNumber, SettingFormats, withSettings } from './setting-cells.js';
 
 /** A parsed row of a device file, or the reason why it is invalid. `line` is the line on which the row begins. */
 export type DeviceRow = { readonly line: number } & (
@@ -42,7 +42,7 @@ export interface DeviceFileOptions {
   /** Product models. A column becomes a setting if the product of its row declares that setting. */
   readonly products?: readonly ProductModel[];
   /** Allows a device to appear again with other values. Applies only to JSON lines. */
-  readonly takesRepeats?: boolean;
+  readonly allowsDuplicates?: boolean;
   /**
    * Set if the CSV was converted from a workbook: the values of its numeric cells. They always use a decimal point, so
    * they must not be used to guess how the user writes numbers in text cells.
@@ -58,7 +58,7 @@ interface Header {
 }
 
 /** The columns as they are read for one product: those that match a setting of the product are settings. */
-interface TypedColumns {
+interface ProductColumns {
   readonly columns: readonly Column[];
   readonly settings: ProductModel['settings'];
 }
@@ -66,7 +66,7 @@ interface TypedColumns {
 /** Everything that is needed to read the rows. `product` is the default for rows that name none. */
 interface Table extends Header {
   readonly product: string | undefined;
-  readonly typed: ReadonlyMap<string, TypedColumns>;
+  readonly columnsByProduct: ReadonlyMap<string, ProductColumns>;
   readonly formats: SettingFormats;
   readonly notes: string[];
 }
@@ -78,7 +78,7 @@ const chunkLength = 16_384;
 /** Range of the entry hashes that `registerFirstRow` packs together with a line number. */
 const entryHashRange = 2 ** 28;
 /** Matches an empty line or a comment among JSON lines. */
-const noJsonRow = /^\s*(?:$|#|\/\/)/;
+const blankOrComment = /^\s*(?:$|#|\/\/)/;
 /** Matches a cell in a row of units below the header, such as `°C`, `kWh` or `(mm)`. */
 const unitCell = /^(?:-|%|°[CF]?|[kMm]?(?:Wh?|V|A|Pa|bar|g|m|s|l)|min|h|ppm|m³|[([].*[)\]])$/;
 /** Matches a cell in a row of totals, such as `1,218.25` or `3 devices`. */
@@ -100,12 +100,12 @@ export function readDeviceFile(bytes: Uint8Array, options: DeviceFileOptions = {
     throw invalid("this is a JSON list: put each device on a line of its own, as jq -c '.[]' does");
   }
   const lines = text.split('\n', titleLinesMax);
-  const isJson = /^\s*\{\s*"/.test(lines.find((line) => !noJsonRow.test(line)) ?? '');
+  const isJson = /^\s*\{\s*"/.test(lines.find((line) => !blankOrComment.test(line)) ?? '');
   if (isJson) return { columns: [], notes: [], rows: readJsonLines(text, options) };
   const header = checkHeader(findHeader(lines, options));
   const start = lines.slice(0, header.index + 1).join('\n').length + 1;
   const { product, products = [], exact } = options;
-  const columnsByProduct = new Map<string, TypedColumns>();
+  const columnsByProduct = new Map<string, ProductColumns>();
   for (const model of products) {
     const { name, settings } = model;
     if (settings !== undefined) columnsByProduct.set(name, { settings, columns: withSettings(header.columns, model) });
@@ -118,8 +118,10 @@ export function readDeviceFile(bytes: Uint8Array, options: DeviceFileOptions = {
     (column, index) =>
       candidateColumns.find((productColumns) => productColumns[index]?.field === 'setting')?.[index] ?? column,
   );
-  const formats = new SettingFormats(exact === undefined ? { delimiter: header.delimiter } : { exact });
-  const table: Table = { ...header, product, typed: columnsByProduct, formats, notes: [] };
+  const formats = new SettingFormats(
+    exact === undefined ? { delimiter: header.delimiter } : { numericCellValues: exact },
+  );
+  const table: Table = { ...header, product, columnsByProduct: columnsByProduct, formats, notes: [] };
   return { columns, delimiter: header.delimiter, notes: table.notes, rows: readRows(text.slice(start), table) };
 }
 
@@ -130,7 +132,7 @@ export function hasDeviceHeader(text: string, options: DeviceFileOptions): boole
 
 async function* readJsonLines(
   text: string,
-  { product, takesRepeats = false }: DeviceFileOptions,
+  { product, allowsDuplicates: takesRepeats = false }: DeviceFileOptions,
 ): AsyncGenerator<DeviceRow> {
   const seen = new Map<string, number>();
   const findRow = (json: string, line: number): DeviceRow | undefined => {
@@ -147,7 +149,7 @@ async function* readJsonLines(
   let line = 0;
   for (const [json] of text.matchAll(/[^\n]*\n?/g)) {
     line += 1;
-    const row = noJsonRow.test(json) ? undefined : findRow(json, line);
+    const row = blankOrComment.test(json) ? undefined : findRow(json, line);
     if (row !== undefined) yield row;
   }
 }
@@ -178,15 +180,17 @@ async function* readRows(body: string, table: Table): AsyncGenerator<DeviceRow> 
  * what `1.250` or `01/02/2030` means.
  */
 function learnFormats(body: string, table: Table): void {
-  if (![...table.typed.values()].some(({ columns }) => columns.some(({ field }) => field === 'setting'))) return;
+  if (![...table.columnsByProduct.values()].some(({ columns }) => columns.some(({ field }) => field === 'setting'))) {
+    return;
+  }
   for (const { cells = [], skipped } of readRecords(body, table)) {
     const product =
       cellOf(table, cells, 'product') || (table.product ?? cellOf(table, cells, 'id').replace(/\/.*/s, ''));
-    const typed = table.typed.get(product);
-    if (typed === undefined || skipped !== undefined) continue;
-    for (const [index, { field, key, title, isJson }] of typed.columns.entries()) {
+    const productColumns = table.columnsByProduct.get(product);
+    if (productColumns === undefined || skipped !== undefined) continue;
+    for (const [index, { field, key, title, isJson }] of productColumns.columns.entries()) {
       if (field !== 'setting' || isJson === true) continue;
-      table.formats.learn(title, unprotectCell(cells[index] ?? ''), typed.settings?.[key]?.type);
+      table.formats.learn(title, unprotectCell(cells[index] ?? ''), productColumns.settings?.[key]?.type);
     }
   }
 }
@@ -203,7 +207,7 @@ function* readRecords(
   // Line numbers begin at 1, and the body begins after the header.
   let [line, deviceRowCount] = [header.index + 2, 0];
   for (let start = 0; start < body.length;) {
-    const { records, end, isOpen: hasUnclosedQuote } = readChunk(body, start, header.delimiter);
+    const { records, end, hasUnclosedQuote } = readChunk(body, start, header.delimiter);
     for (const record of records) {
       // Spreadsheets write ="007" to preserve leading zeros.
       const cells = record.map((cell) => cell.trim().replace(/^="(.*)"$/, '$1'));
@@ -224,16 +228,16 @@ function* readRecords(
  * Detects a row of units directly below the header, or a row of totals below some devices. Returns its description for
  * a note to the user.
  */
-function findSkipped(header: Header, cells: readonly string[], count: number): string | undefined {
+function findSkipped(header: Header, cells: readonly string[], deviceRowsAbove: number): string | undefined {
   const id = cellOf(header, cells, 'id');
   const filled = cells.filter((cell) => cell !== '');
-  if (count === 0) return id === '' && filled.every((cell) => unitCell.test(cell)) ? 'units' : undefined;
+  if (deviceRowsAbove === 0) return id === '' && filled.every((cell) => unitCell.test(cell)) ? 'units' : undefined;
   const [caption = '', ...sums] = filled;
   // A lower-case caption is not skipped, because a main meter may have the id `total`.
   if (!isTotalCaption(caption) || /^[a-z]/.test(caption) || !sums.every((cell) => sumCell.test(cell))) return undefined;
   if (id === caption) return `totals; if ${id} is a device, give it a product in its row`;
   // The id cell of a row of totals is empty, or has the number of devices, as in `3 devices`.
-  return id === '' || id.split(' ')[0] === String(count) ? 'totals' : undefined;
+  return id === '' || id.split(' ')[0] === String(deviceRowsAbove) ? 'totals' : undefined;
 }
 
 function cellOf({ columns }: Header, cells: readonly string[], requestedField: Column['field']): string {
@@ -248,7 +252,7 @@ function readChunk(
   body: string,
   start: number,
   delimiter: string,
-): { readonly records: readonly string[][]; readonly end: number; readonly isOpen: boolean } {
+): { readonly records: readonly string[][]; readonly end: number; readonly hasUnclosedQuote: boolean } {
   for (let length = chunkLength; ; length *= 2) {
     const end = body.indexOf('\n', start + length) + 1 || body.length;
     const records: string[][] = [];
@@ -260,10 +264,10 @@ function readChunk(
         ltrim: delimiter.trim() !== '',
         on_record: keep,
       });
-      return { records, end, isOpen: false };
+      return { records, end, hasUnclosedQuote: false };
     } catch (error) {
       if (!(error instanceof CsvError)) throw error;
-      if (end === body.length) return { records, end, isOpen: true };
+      if (end === body.length) return { records, end, hasUnclosedQuote: true };
     }
   }
 }
@@ -363,7 +367,7 @@ function readRow(table: Table, cells: readonly string[]): { device: string; entr
     ? toName(jsonDevice)
     : readName(firstCellOf('product') ?? table.product, firstCellOf('id'));
   const product = device.slice(0, device.indexOf('/'));
-  const typed = table.typed.get(product);
+  const typed = table.columnsByProduct.get(product);
   // Now that the product is known, switch to its columns, in which its declared settings are recognized.
   if (typed !== undefined) ({ columns } = checkHeader({ ...table, columns: typed.columns }));
   const parent = firstCellOf('parent');
@@ -393,7 +397,7 @@ function readSettingCell(
   { delimiter, formats }: Table,
 ): unknown {
   if (isJson === true) {
-    checkOneNumber(title, cell, delimiter);
+    checkUnambiguousNumber(title, cell, delimiter);
     return readJsonCell(title, cell);
   }
   if (type === undefined) return cell;

@@ -42,7 +42,7 @@ export async function runSimulation(work: NodeCommandRuntime, input: SimulateInp
     const hasStoredPasswords = passwords !== undefined && file !== undefined && fstatSync(file).size > 0;
     if (hasStoredPasswords) await prepareAppending(passwords, file, product.name);
     const storedPasswords = hasStoredPasswords ? await readPasswords(passwords, product.name) : undefined;
-    const sharedPassword = work.variable('SCALEBUS_DEVICE_PASSWORD');
+    const sharedPassword = work.readEnv('SCALEBUS_DEVICE_PASSWORD');
     const storePassword = (id: string, event: SimulatedEvent): void => {
       if (file === undefined || event.kind !== 'provisioned') return;
       const entry = { secrets: { password: event.password } };
@@ -54,7 +54,7 @@ export async function runSimulation(work: NodeCommandRuntime, input: SimulateInp
       product,
       devices: listedPasswords && [...listedPasswords.keys()],
       password: (id) => storedPasswords?.get(id) ?? listedPasswords?.get(id) ?? sharedPassword,
-      productSecret: work.variable('SCALEBUS_PRODUCT_SECRET'),
+      productSecret: work.readEnv('SCALEBUS_PRODUCT_SECRET'),
       tls: withoutUndefined({ ca }),
       onEvent: storePassword,
     });
@@ -110,7 +110,7 @@ async function prepareAppending(path: string, file: number, product: string): Pr
 /** Reads the passwords of a product's devices, by id. A later row replaces an earlier one. */
 async function readPasswords(path: string, product: string): Promise<Passwords> {
   const found = new Map<string, string | undefined>();
-  for await (const row of (await openDeviceFile(path, { product, takesRepeats: true })).rows) {
+  for await (const row of (await openDeviceFile(path, { product, allowsDuplicates: true })).rows) {
     if ('fault' in row) throw new ClusterError('invalid-value', `${path}:${row.line}: ${row.fault}`);
     const ref = nameToRef(row.device);
     if (ref.product === product) found.set(ref.id, row.entry.secrets?.['password']);

@@ -56,7 +56,7 @@ function normalizeTitle(title: string): string {
  * Throws if a cell is an ambiguous number. In files delimited by semicolons, the decimal separator is usually a comma
  * and the thousands separator a point.
  */
-export function checkOneNumber(title: string, cell: string, delimiter: string): void {
+export function checkUnambiguousNumber(title: string, cell: string, delimiter: string): void {
   if (!isAmbiguous(cell, delimiter)) return;
   const [whole, fraction] = cell.split(/[.,]/);
   throw new ClusterError('invalid-value', `${title} is ${cell}: write ${whole}${fraction} or ${whole}.${fraction}0`);
@@ -117,10 +117,10 @@ interface Finding {
 /** How many values of one setting are numbers, and how many are other strings. */
 interface Tally {
   numbers: number;
-  texts: number;
-  firstText?: Finding;
+  nonNumbers: number;
+  firstNonNumber?: Finding;
   /** The first number in a format that a consumer of the setting could misread. */
-  firstDoubt?: Finding;
+  firstAmbiguousNumber?: Finding;
 }
 
 /** Maximum number of settings that are tracked, which is more than a table has columns. */
@@ -144,7 +144,7 @@ export class SettingTypoDetector {
     if (this.#productsWithSettings.has(product)) return;
     for (const [name, value] of Object.entries(entry.settings ?? {})) {
       const key = `setting ${name} of ${product}`;
-      const tally = this.#tallies.get(key) ?? { numbers: 0, texts: 0 };
+      const tally = this.#tallies.get(key) ?? { numbers: 0, nonNumbers: 0 };
       if (this.#tallies.size < talliesMax) this.#tallies.set(key, tally);
       if (typeof value === 'number') tally.numbers += 1;
       else if (typeof value === 'string' && value !== '') this.#addText(tally, line, value);
@@ -156,25 +156,27 @@ export class SettingTypoDetector {
    * numbers.
    */
   list(): readonly Finding[] {
-    return [...this.#tallies].flatMap(([key, { numbers, texts, firstText, firstDoubt }]) => {
-      const nonNumber = numbers >= texts ? firstText : undefined;
-      const found = nonNumber ?? firstDoubt;
-      if (found === undefined) return [];
-      const others = texts > 1 ? `, as are ${texts - 1} more` : '';
-      const why =
-        nonNumber === undefined ? ', which may not be read as the number that it means' : ` among numbers${others}`;
-      const text = `${key} is the text ${describeGiven(found.text)}${why}; declare its type under settings in the product`;
-      return [{ line: found.line, text }];
-    });
+    return [...this.#tallies].flatMap(
+      ([key, { numbers, nonNumbers: texts, firstNonNumber: firstText, firstAmbiguousNumber: firstDoubt }]) => {
+        const nonNumber = numbers >= texts ? firstText : undefined;
+        const found = nonNumber ?? firstDoubt;
+        if (found === undefined) return [];
+        const others = texts > 1 ? `, as are ${texts - 1} more` : '';
+        const why =
+          nonNumber === undefined ? ', which may not be read as the number that it means' : ` among numbers${others}`;
+        const text = `${key} is the text ${describeGiven(found.text)}${why}; declare its type under settings in the product`;
+        return [{ line: found.line, text }];
+      },
+    );
   }
 
   #addText(tally: Tally, line: number, text: string): void {
     if (/^-?\d+,\d+$/.test(text) || isRounded(text) || isAmbiguous(text, this.#delimiter)) {
-      tally.firstDoubt ??= { line, text };
+      tally.firstAmbiguousNumber ??= { line, text };
     } else if (/^[+-]?\d*\.?\d+$/.test(text)) tally.numbers += 1;
     else {
-      tally.texts += 1;
-      tally.firstText ??= { line, text };
+      tally.nonNumbers += 1;
+      tally.firstNonNumber ??= { line, text };
     }
   }
 }

@@ -14,6 +14,6 @@ export const simulateCommand = defineNodeCommand({
     passwords: flag('--passwords <FILE>', 'keep the passwords of provisioned devices here, for the next run', path()),
     ca: flag('--ca <FILE>', 'CA certificate for verifying brokers and downloads', path()),
   }),
-  noAddress: 'It runs devices on this machine, as clients of a broker.',
+  whyNoEndpoint: 'It runs devices on this machine, as clients of a broker.',
   run: async (work, input) => (await import('./run-simulation.js')).runSimulation(work, input),
 });

@@ -18,7 +18,7 @@ import { unchanged } from '../../../host/operations/tenant-call.js';
 import { type BuiltInService, defineWire, idempotent, type Wire } from '../../../host/operations/wire.js';
 import type { DeviceEntry, DeviceInfo, DevicePage, DevicePutTrial, DeviceQuery, ExportedDevices } from '../api.js';
 import type { ProductModel } from '../api/product.js';
-import { inScope, type Scoped, toFilter } from '../caller-scope.js';
+import { withCallerScope, type Scoped, toFilter } from '../caller-scope.js';
 import { exportEntries, pageToExport } from '../export-entries.js';
 import { anyState, filter, labels, product, stateFlag } from '../operation-inputs.js';
 import { toClusterEntry } from '../tenant-calls.js';
@@ -39,13 +39,13 @@ export interface TransferWires {
 export function createTransferOperations(service: BuiltInService<'scalebus.devices'>, wires: TransferWires) {
   // The dry run is a separate method, because a node that ignored an unknown flag of `put` would apply the change.
   const tryPut = defineWire(service, 'tryPut', call<Put, DevicePutTrial>(idempotent));
-  const tryInScope = async (input: Put, { invoke, caller }: OperationRequest): Promise<DevicePutTrial> => {
+  const dryRunPutAsCaller = async (input: Put, { invoke, caller }: OperationRequest): Promise<DevicePutTrial> => {
     const parent = readField(input.entry, 'parent');
     if (caller.deviceScope !== undefined && typeof parent === 'string' && parent !== '') {
       // Rejects if the parent is outside the devices that the caller may use.
-      await invoke(wires.get, inScope({ device: parent }, caller));
+      await invoke(wires.get, withCallerScope({ device: parent }, caller));
     }
-    return invoke(tryPut, inScope(input, caller));
+    return invoke(tryPut, withCallerScope(input, caller));
   };
   return [
     defineOperation({
@@ -60,8 +60,8 @@ export function createTransferOperations(service: BuiltInService<'scalebus.devic
       audit: ['device'],
       recorded: { isFrequent: true },
       // The same handler serves the HTTP request and the RPC call of an outside client.
-      answer: tryInScope,
-      relay: tryInScope,
+      handleHttp: dryRunPutAsCaller,
+      relay: dryRunPutAsCaller,
       // For the manual: the CLI command that corresponds to this route, and how the route differs from it.
       commands: ['device import'],
       differs: 'one device in each request, as with `--dry-run`',
@@ -109,7 +109,7 @@ function createExport({ list }: TransferWires) {
       tenants: 'by-view',
       http: 'GET /api/devices/export',
       hasStrictQuery: true,
-      answer: async (input, { invoke, caller }): Promise<ExportedDevices> =>
+      handleHttp: async (input, { invoke, caller }): Promise<ExportedDevices> =>
         pageToExport(await invoke(list, toFilter(input, caller))),
       commands: ['device export'],
       differs: 'JSON in pages',

@@ -14,7 +14,7 @@ import { bytesPerDevice } from '../directory/directory-budget.js';
 import type { Goal } from './machine/device-sync.js';
 import { hasValues, emptySpec, optionsOf, type DesiredSpec } from './machine/desired-spec.js';
 import { hasProperty } from './desired-checks.js';
-import { isRemoved, type DesiredRows } from './desired-table.js';
+import { isTombstone, type DesiredRows } from './desired-table.js';
 
 /** Desired values that apply to a device: its own, or those of one of its labels or of its product. */
 interface Layer {
@@ -37,8 +37,8 @@ const cachedMax = 256;
  */
 export class DesiredCache {
   readonly #products: DirectoryContext['products'];
-  readonly #throttle: TurnBudget;
-  readonly #wire: DirectoryWire;
+  readonly #cpuBudget: TurnBudget;
+  readonly #codec: DirectoryWire;
   /** Encoded rows by target, including tombstones. */
   #rows: ReadonlyMap<string, Uint8Array> = new Map();
   /** Targets in `#rows` that are not tombstones. */
@@ -50,9 +50,9 @@ export class DesiredCache {
   readonly #goals = new Map<string, { readonly product: Product | undefined; readonly goal: Goal | undefined }>();
 
   constructor({ products, throttle }: Pick<DirectoryContext, 'products' | 'throttle'>, wire: DirectoryWire) {
-    this.#throttle = throttle;
+    this.#cpuBudget = throttle;
     this.#products = products;
-    this.#wire = wire;
+    this.#codec = wire;
   }
 
   /**
@@ -68,7 +68,7 @@ export class DesiredCache {
       const oldBytes = this.#rows.get(target);
       if (oldBytes !== undefined && sameBytes(oldBytes, bytes)) continue;
       tenants.add(findTenant(target));
-      if (isRemoved(bytes, this.#wire)) this.#activeTargets.delete(target);
+      if (isTombstone(bytes, this.#codec)) this.#activeTargets.delete(target);
       else this.#activeTargets.add(target);
     }
     this.#rows = rows;
@@ -79,7 +79,7 @@ export class DesiredCache {
   /** Returns the desired values of a target, which may be a tombstone. */
   find(target: string): DesiredSpec {
     const bytes = this.#rows.get(target);
-    return bytes === undefined ? emptySpec : this.#wire.decode(bytes);
+    return bytes === undefined ? emptySpec : this.#codec.decode(bytes);
   }
 
   /** Returns the cached rows that are missing from `rows`, or are older there. */
@@ -88,7 +88,7 @@ export class DesiredCache {
     return [...this.#rows].filter(([target, bytes]) => {
       const other = others.get(target);
       if (other === undefined || sameBytes(other, bytes)) return other === undefined;
-      return this.#wire.decode<DesiredSpec>(bytes).changedMs > this.#wire.decode<DesiredSpec>(other).changedMs;
+      return this.#codec.decode<DesiredSpec>(bytes).changedMs > this.#codec.decode<DesiredSpec>(other).changedMs;
     });
   }
 
@@ -104,9 +104,9 @@ export class DesiredCache {
    * Returns the goal of a device, or `undefined` if it has no desired values. The labels and the device's own desired
    * values come from its directory record. This runs for each write of a record, so the goals are cached.
    */
-  findGoal(name: string, { entry, wish }: DeviceRecord): Goal | undefined {
+  findGoal(name: string, { entry, wish: ownSpec }: DeviceRecord): Goal | undefined {
     const targets = this.#activeTargets.size === 0 ? [] : this.#listTargets(name, entry?.labels ?? {});
-    const deviceSpec = hasValues(wish) ? wish : undefined;
+    const deviceSpec = hasValues(ownSpec) ? ownSpec : undefined;
     if (targets.length === 0 && deviceSpec === undefined) return undefined;
     const productName = nameToRef(name).product;
     const product = this.#products.find(productName);
@@ -117,7 +117,7 @@ export class DesiredCache {
     const appliedTargets = targets.filter((target, index) => index < labelsMax || !isLabelSelector(target));
     // The directory limits its work per turn of the event loop, in units of the work on one typical device. The caller
     // has paid only for the device's record. The rows that are decoded below can be far larger, so pay for them here.
-    this.#throttle.spend(
+    this.#cpuBudget.spend(
       appliedTargets.reduce((sum, target) => sum + (this.#rows.get(target)?.length ?? 0), 0) / bytesPerDevice,
     );
     const layers = [
@@ -125,7 +125,7 @@ export class DesiredCache {
       ...appliedTargets.map((target) => ({ wish: this.find(target), isOfLabel: isLabelSelector(target) })),
     ];
     const error = labels.length > labelsMax ? `more than ${labelsMax} of its labels have desired values` : undefined;
-    const goal = joinLayers(layers, product, error);
+    const goal = mergeLayers(layers, product, error);
     if (this.#goals.size >= cachedMax) this.#goals.clear();
     this.#goals.set(key, { product, goal });
     return goal;
@@ -149,7 +149,7 @@ export class DesiredCache {
  * Merges the layers into a goal. For each property, the first layer that has it wins. Invalid values are omitted, as is
  * a layer that exceeds the size limits, together with all later ones. The goal records the first such error.
  */
-function joinLayers(
+function mergeLayers(
   layers: readonly Layer[],
   product: Product | undefined,
   initialError: string | undefined,

@@ -10,7 +10,7 @@ import { defineOperation } from '../../../host/operations/operation.js';
 import { readName, unchanged } from '../../../host/operations/tenant-call.js';
 import { defineWire, idempotent } from '../../../host/operations/wire.js';
 import type { WantedValues, WantOptions } from '../api.js';
-import { callInScope, inScope, type Scoped } from '../caller-scope.js';
+import { callInScope, withCallerScope, type Scoped } from '../caller-scope.js';
 import { desiredValuesToLine } from '../commands/device-lines.js';
 import { findWithDesiredState } from '../legacy-routing.js';
 import { count, service } from '../operation-inputs.js';
@@ -20,15 +20,21 @@ type SetInput = WantOptions & { readonly target: string; readonly values: Readon
 /** Input of the list operation. `tenant` selects whose products and labels are listed. */
 type ListInput = Scoped<{ readonly target?: string; readonly tenant?: string }>;
 
-const setWire = { ...defineWire(service, 'want', call<Scoped<SetInput>, WantedValues>(idempotent)), findAble };
-const removeWire = { ...defineWire(service, 'unwant', call<Scoped<{ readonly target: string }>, boolean>()), findAble };
+const setWire = {
+  ...defineWire(service, 'want', call<Scoped<SetInput>, WantedValues>(idempotent)),
+  findSupportingNodes: findCapableNodes,
+};
+const removeWire = {
+  ...defineWire(service, 'unwant', call<Scoped<{ readonly target: string }>, boolean>()),
+  findSupportingNodes: findCapableNodes,
+};
 const listWire = {
   ...defineWire(service, 'wanted', call<ListInput | undefined, readonly WantedValues[]>(idempotent)),
-  findAble,
+  findSupportingNodes: findCapableNodes,
 };
 
 const targetHelp = 'product/id, product/* or label=value';
-const options = {
+const syncOptions = {
   tolerance: flag('--tolerance <NUMBER>', 'a reported number may differ by this much', number({ min: 0 })),
   confirm: flag(
     '--confirm <BY>',
@@ -42,7 +48,7 @@ const options = {
  * devices until they report them. A target is a device, a product or a label.
  *
  * Each operation is served by an RPC method (`wire`). The caller's account may be limited to some devices, so its
- * selectors are added to the input as `scope`: by `send` for an HTTP request, and by `relay` for the RPC call of an
+ * selectors are added to the input as `scope`: by `toMethodInput` for an HTTP request, and by `relay` for the RPC call of an
  * outside client.
  */
 export const desiredOperations = [
@@ -52,10 +58,10 @@ export const desiredOperations = [
     input: fields({
       target: required(targetHelp),
       values: required('properties with their values; null removes one', unchecked<SetInput['values']>()),
-      ...options,
+      ...syncOptions,
     }),
     wire: setWire,
-    send: inScope<SetInput>,
+    toMethodInput: withCallerScope<SetInput>,
     relay: callInScope,
     // For a caller that is a tenant, add the tenant's prefix to the names in the input, and remove it from the result.
     tenants: { input: toClusterTarget, output: toTenantValues },
@@ -67,7 +73,7 @@ export const desiredOperations = [
     usage: 'device want <target> <values>',
     summary: "set the values that product/id, 'product/*' or label=value should have",
     flags: fields({
-      ...options,
+      ...syncOptions,
       waitMs: flag('--wait <DURATION>', 'show progress until no device is pending, at most this long', duration()),
     }),
     run: async (work, { target, values, waitMs, ...wantOptions }) => {
@@ -87,7 +93,7 @@ export const desiredOperations = [
     summary: 'remove all desired values of a device, a product or a label',
     input: fields({ target: required(targetHelp) }),
     wire: removeWire,
-    send: inScope<{ target: string }>,
+    toMethodInput: withCallerScope<{ target: string }>,
     relay: callInScope,
     tenants: { input: toClusterTarget, output: unchanged },
     http: 'POST /api/devices/unwant',
@@ -107,7 +113,7 @@ export const desiredOperations = [
     summary: 'list the desired values of products and labels, or of one target',
     input: fields({ target: optional(targetHelp) }),
     wire: listWire,
-    send: inScope<{ target?: string }>,
+    toMethodInput: withCallerScope<{ target?: string }>,
     relay: callInScope,
     tenants: { input: toClusterListInput, output: (rows) => rows.map(toTenantValues) },
     http: 'GET /api/devices/wanted',
@@ -134,7 +140,7 @@ function toTenantValues(desired: WantedValues): WantedValues {
 }
 
 /** Selects the nodes that support desired state, or returns `undefined` if all do. */
-async function findAble(
+async function findCapableNodes(
   _input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,
 ): Promise<readonly string[] | undefined> {

@@ -6,7 +6,7 @@ import type { DeviceRecord } from '../directory/device-record.js';
 import { type DirectoryContext, reportRetry } from '../directory/directory-context.js';
 import type { DirectoryOwner } from '../directory/directory-owner.js';
 import type { Holders } from '../directory/holders.js';
-import type { OwnedRecords, RecordReviewer } from '../directory/owned-records.js';
+import type { OwnedRecords, DesiredStateUpdater } from '../directory/owned-records.js';
 import { devicesPerTurn } from '../directory/directory-budget.js';
 import type { DesiredCache } from './desired-cache.js';
 import { type PlannedWrite, reviewSync } from './machine/device-sync.js';
@@ -43,7 +43,7 @@ const noValues: ReadonlyMap<string, unknown> = new Map();
  * - Memory is bounded by `reconcilerLimits`. The records are the source of truth, so a device that does not fit into
  *   `#due` is found again by a later walk.
  */
-export class DesiredReconciler implements RecordReviewer {
+export class DesiredReconciler implements DesiredStateUpdater {
   readonly #context: DirectoryContext;
   readonly #records: OwnedRecords;
   readonly #cache: DesiredCache;
@@ -118,7 +118,7 @@ export class DesiredReconciler implements RecordReviewer {
 
   /** True if the stored sync states of a slot reflect the current desired values and models. */
   isCurrent(slot: number): boolean {
-    this.followModels();
+    this.walkIfProductsChanged();
     return !this.#staleSlots.has(slot) && this.#walking.get(slot) !== true;
   }
 
@@ -128,7 +128,7 @@ export class DesiredReconciler implements RecordReviewer {
   }
 
   /** Reviews all records if a product has changed, because each goal depends on the product's model. */
-  followModels(): void {
+  walkIfProductsChanged(): void {
     const { changes } = this.#context.products;
     if (changes !== this.#seenProductChanges) this.walkAll();
   }
@@ -166,12 +166,15 @@ export class DesiredReconciler implements RecordReviewer {
    */
   #review(name: string, record: DeviceRecord, isQuery = false): Reviewed {
     const goal = isQuery || isKnown(record) ? this.#cache.findGoal(name, record) : undefined;
-    const { claim, sync } = record;
+    const { claim: connectionState, sync } = record;
     if (goal === undefined && sync === undefined) return { goal, sync };
     const { clock } = this.#context;
     const reported = goal === undefined ? noValues : this.#readValues(record);
-    const isOnline = claim?.session !== undefined && claim.state === 'online';
-    return { goal, ...reviewSync(sync, { goal, reported, session: claim?.session, isOnline, nowMs: clock.wallMs() }) };
+    const isOnline = connectionState?.session !== undefined && connectionState.state === 'online';
+    return {
+      goal,
+      ...reviewSync(sync, { goal, reported, session: connectionState?.session, isOnline, nowMs: clock.wallMs() }),
+    };
   }
 
   #readValues(record: DeviceRecord): ReadonlyMap<string, unknown> {
@@ -183,14 +186,14 @@ export class DesiredReconciler implements RecordReviewer {
     if (this.#writing.has(name)) return;
     if (write === undefined) return this.#due.delete(name);
     const nowMs = this.#context.clock.wallMs();
-    if (this.#due.set(name, write.dueMs, nowMs)) return this.#wake(write.dueMs - nowMs);
+    if (this.#due.set(name, write.dueMs, nowMs)) return this.#scheduleWork(write.dueMs - nowMs);
     // The queue is full, so a later walk must find the device again.
     const slot = this.#records.role.slotOf(name);
     if (write.dueMs <= nowMs) this.#walkSoon(slot);
     else this.#walkLater(slot, reconcilerLimits.lateMs);
   }
 
-  #wake(delayMs: number): void {
+  #scheduleWork(delayMs: number): void {
     if (this.#writing.size < reconcilerLimits.writesMax) {
       this.#alarm.set(this.#context.clock.now() + Math.max(0, delayMs));
     }
@@ -219,7 +222,7 @@ export class DesiredReconciler implements RecordReviewer {
       if (!this.#walking.has(slot)) void this.#walk(slot, change);
     }
     // Wait at least 1 ms, because the wall clock and the monotonic clock differ by fractions of a millisecond.
-    this.#wake(Math.max(1, this.#due.nextMs - nowMs));
+    this.#scheduleWork(Math.max(1, this.#due.nextMs - nowMs));
   }
 
   async #write(name: string): Promise<void> {
@@ -235,7 +238,7 @@ export class DesiredReconciler implements RecordReviewer {
     }
     this.#writing.delete(name);
     this.#schedule(name, next);
-    this.#wake(0);
+    this.#scheduleWork(0);
   }
 
   async #walk(slot: number, firstPendingChange: number): Promise<void> {
@@ -248,7 +251,7 @@ export class DesiredReconciler implements RecordReviewer {
       await this.#records.walk(slot, (name) => {
         if ((this.#lastChanges.get(findTenant(name)) ?? 0) >= firstChange) names.push(name);
       });
-      while (names.length > 0 && !this.#isStopped) await this.#reviewSome(names);
+      while (names.length > 0 && !this.#isStopped) await this.#reviseBatch(names);
     } catch (error) {
       reportRetry(this.#context, error);
       this.#staleSlots.set(slot, 0);
@@ -263,7 +266,7 @@ export class DesiredReconciler implements RecordReviewer {
    * stores the changed ones with a single write. A typical record costs 1, and `weigh` is the surcharge for a large
    * one.
    */
-  async #reviewSome(names: string[]): Promise<void> {
+  async #reviseBatch(names: string[]): Promise<void> {
     const records = this.#records;
     const batch: string[] = [];
     let weight = 0;
@@ -282,6 +285,6 @@ export class DesiredReconciler implements RecordReviewer {
 }
 
 /** True if the device is registered in the directory, or has connected at some time. */
-function isKnown({ entry, claim }: DeviceRecord): boolean {
-  return entry !== undefined || claim !== undefined;
+function isKnown({ entry, claim: connectionState }: DeviceRecord): boolean {
+  return entry !== undefined || connectionState !== undefined;
 }

@@ -4,8 +4,8 @@ import { loadDevices } from '../api/directory.js';
 
 /**
  * Returns the handler for a device's request for its desired values, which are the values that the device should have.
- * The feature loader imports this file lazily, and requires the export name `extend`.
+ * The feature loader imports this file lazily.
  */
-export function extend(host: FeatureHost): Pick<DeviceServices, 'wanted'> {
+export function createExtension(host: FeatureHost): Pick<DeviceServices, 'wanted'> {
   return { wanted: async (device) => (await loadDevices(host)).readDesiredForDevice(device) };
 }

@@ -13,7 +13,7 @@ export const desiredRole = 'wanted-state';
 /** Desired state on a node that has loaded it. */
 export interface RunningDesiredState {
   /** Resolves when the desired values have been read for the first time. Never rejects. */
-  readonly known: Promise<void>;
+  readonly firstRead: Promise<void>;
   setDesired(target: unknown, values: unknown, options: WantOptions): Promise<WantedValues>;
   removeDesired(target: unknown): Promise<boolean>;
   /** Lists the desired values of a target or, without a target, of all products and labels of the tenant. */
@@ -67,7 +67,7 @@ export class DesiredStateLoader {
     if (this.#opening !== undefined) return this.#opening;
     this.#opening = this.#start();
     const firstRead = this.#opening
-      .then((running) => running.known)
+      .then((running) => running.firstRead)
       .then(() => (this.#hasReadValues = true))
       .catch((error: unknown) => reportRetry(this.#context, error));
     this.#firstReadWait = endsInTime(this.#context.clock, firstReadTimeoutMs, firstRead).then(

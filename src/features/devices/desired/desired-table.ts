@@ -22,7 +22,7 @@ import { checkSize } from './desired-checks.js';
 /** Rows of the table: a target and its encoded desired values. */
 export type DesiredRows = readonly (readonly [target: string, spec: Uint8Array])[];
 
-type KnownChange = DesiredChange & { readonly known: DesiredSpec };
+type ChangeWithCachedSpec = DesiredChange & { readonly known: DesiredSpec };
 
 /** The calls to the node that owns the table. Each is a pair of types: `[input, result]`. */
 interface TableCalls {
@@ -31,7 +31,7 @@ interface TableCalls {
    * that has started without the previous rows applies the change to that row, so that the other values of the target
    * are not lost.
    */
-  readonly change: [KnownChange, { readonly wish: DesiredSpec; readonly isChanged: boolean }];
+  readonly change: [ChangeWithCachedSpec, { readonly wish: DesiredSpec; readonly isChanged: boolean }];
   /**
    * Reads all rows. The input is the digest from the caller's last read, and the rows are omitted if it still matches.
    */
@@ -47,7 +47,7 @@ interface TableCalls {
  * What a handler returns, in the form that placement expects: the response, and in `others` the rows to write or
  * delete.
  */
-interface Handled<Kind extends keyof TableCalls> extends Pick<CallResult, 'others'> {
+interface HandlerResult<Kind extends keyof TableCalls> extends Pick<CallResult, 'others'> {
   readonly answer: TableCalls[Kind][1];
 }
 
@@ -85,7 +85,7 @@ export class DesiredTable {
   /** Cached hash of all rows, or `undefined` after a change. */
   #digest: number | undefined;
   readonly #handlers: {
-    readonly [Kind in keyof TableCalls]: (key: string, input: TableCalls[Kind][0]) => Handled<Kind>;
+    readonly [Kind in keyof TableCalls]: (key: string, input: TableCalls[Kind][0]) => HandlerResult<Kind>;
   } = {
     change: (target, change) => this.#change(target, change),
     read: (_key, digest) => ({ answer: this.#read(digest) }),
@@ -131,20 +131,23 @@ export class DesiredTable {
    */
   #handle({ key, body }: OwnedCall): CallResult {
     const { wire } = this.#deps;
-    const { answer, others } = this.#dispatch(
+    const { answer, others: rowChanges } = this.#dispatch(
       key,
       wire.decode<[keyof TableCalls, TableCalls[keyof TableCalls][0]]>(body),
     );
-    if (others === undefined) return { answer: wire.encode(answer) };
+    if (rowChanges === undefined) return { answer: wire.encode(answer) };
     this.#digest = undefined;
-    return { answer: wire.encode(answer), others, confirmed: () => this.#scheduleNotify() };
+    return { answer: wire.encode(answer), others: rowChanges, confirmed: () => this.#scheduleNotify() };
   }
 
-  #dispatch<Kind extends keyof TableCalls>(key: string, [kind, input]: [Kind, TableCalls[Kind][0]]): Handled<Kind> {
+  #dispatch<Kind extends keyof TableCalls>(
+    key: string,
+    [kind, input]: [Kind, TableCalls[Kind][0]],
+  ): HandlerResult<Kind> {
     return this.#handlers[kind](key, input);
   }
 
-  #change(target: string, { known: cachedSpec, ...change }: KnownChange): Handled<'change'> {
+  #change(target: string, { known: cachedSpec, ...change }: ChangeWithCachedSpec): HandlerResult<'change'> {
     const stored = this.#decode(this.#role.read(target));
     const current = this.#role.isPartial(0) && cachedSpec.changedMs > stored.changedMs ? cachedSpec : stored;
     const spec = applyDesiredChange(current, change, this.#context.clock.wallMs());
@@ -166,11 +169,11 @@ export class DesiredTable {
     };
   }
 
-  #restore(rows: DesiredRows): Handled<'restore'> {
-    const others = rows
+  #restore(rows: DesiredRows): HandlerResult<'restore'> {
+    const newerRows = rows
       .filter(([key, bytes]) => this.#decode(bytes).changedMs > this.#decode(this.#role.read(key)).changedMs)
       .map(([key, value]) => ({ key, value }));
-    return { answer: undefined, ...(others.length > 0 && { others }) };
+    return { answer: undefined, ...(newerRows.length > 0 && { others: newerRows }) };
   }
 
   #scheduleNotify(): void {
@@ -197,9 +200,9 @@ export class DesiredTable {
     // The usage after the change: targets and bytes of this row's tenant, and the bytes of all tenants together.
     const used = { targets: 1, bytes: target.length + bytes, ofTenants: bytes };
     for (const [other, value] of this.#role.records(0)) {
-      const owner = findTenant(other);
-      if (owner !== undefined) used.ofTenants += other.length + value.length;
-      if (owner !== tenant || other === target || isRemoved(value, this.#deps.wire)) continue;
+      const rowTenant = findTenant(other);
+      if (rowTenant !== undefined) used.ofTenants += other.length + value.length;
+      if (rowTenant !== tenant || other === target || isTombstone(value, this.#deps.wire)) continue;
       used.targets += 1;
       used.bytes += other.length + value.length;
     }
@@ -222,19 +225,21 @@ export class DesiredTable {
     // `cautiousMs` is the wall time minus the uncertainty of the clock, and `forgetS` the lifetime of a tombstone.
     const expiredBeforeMs = cautiousMs(this.#context.clock) - 1000 * forgetS;
     return [...this.#role.records(0)]
-      .filter(([other, bytes]) => other !== target && findTenant(other) === tenant && isRemoved(bytes, this.#deps.wire))
+      .filter(
+        ([other, bytes]) => other !== target && findTenant(other) === tenant && isTombstone(bytes, this.#deps.wire),
+      )
       .map(([other, bytes]) => ({ other, changedMs: this.#decode(bytes).changedMs }))
       .toSorted((left, right) => right.changedMs - left.changedMs)
       .filter(({ changedMs }, index) => index >= tombstonesMax || changedMs < expiredBeforeMs)
       .map(({ other }) => other);
   }
 
-  /** Merges the versions of a row from the sides of a partition. Calls `dropped` if a different version loses. */
-  #merge(sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
+  /** Merges the versions of a row from the sides of a partition. Calls `onConflict` if a different version loses. */
+  #merge(sides: readonly RecordSide[], onConflict?: () => void): Uint8Array | undefined {
     const [winner, ...others] = sides
       .map(({ value }) => value)
       .toSorted((left, right) => this.#decode(right).changedMs - this.#decode(left).changedMs);
-    if (winner !== undefined && others.some((other) => !sameBytes(other, winner))) dropped?.();
+    if (winner !== undefined && others.some((other) => !sameBytes(other, winner))) onConflict?.();
     return winner;
   }
 
@@ -244,6 +249,6 @@ export class DesiredTable {
 }
 
 /** Whether an encoded row is a tombstone, which has no values. */
-export function isRemoved(bytes: Uint8Array, wire: DirectoryWire): boolean {
+export function isTombstone(bytes: Uint8Array, wire: DirectoryWire): boolean {
   return bytes.length <= tombstoneBytesMax && !hasValues(wire.decode<DesiredSpec>(bytes));
 }

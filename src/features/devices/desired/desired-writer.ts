@@ -36,7 +36,7 @@ const commandCost = 1;
 export class DesiredWriter {
   readonly #context: DirectoryContext;
   readonly #owner: DirectoryOwner;
-  readonly #holders: Holders;
+  readonly #deviceNodes: Holders;
   readonly #sender: CommandSender;
   readonly #review: (name: string, record: DeviceRecord) => Reviewed;
 
@@ -48,7 +48,7 @@ export class DesiredWriter {
   ) {
     this.#context = context;
     this.#owner = owner;
-    this.#holders = holders;
+    this.#deviceNodes = holders;
     this.#sender = new CommandSender(context, holders);
     this.#review = review;
   }
@@ -58,19 +58,24 @@ export class DesiredWriter {
     const { clock, random, throttle, count } = this.#context;
     const { records } = this.#owner;
     await throttle.awaitTurn(recordCost + commandCost + records.weigh(name));
-    await this.#fetchValues(name);
+    await this.#fetchBufferedReports(name);
     const before = records.read(name);
     const { sync, write, goal } = this.#review(name, before);
-    const { claim } = before;
-    if (sync === undefined || write === undefined || write.dueMs > clock.wallMs() || claim?.session === undefined) {
+    const { claim: connection } = before;
+    if (
+      sync === undefined ||
+      write === undefined ||
+      write.dueMs > clock.wallMs() ||
+      connection?.session === undefined
+    ) {
       return;
     }
-    const syncAtStart = beginWrite(sync, claim.session, clock.wallMs(), random);
+    const syncAtStart = beginWrite(sync, connection.session, clock.wallMs(), random);
     // Store the attempt before sending. If another node has taken the record over meanwhile, this write fails, so this
     // node never sends outdated values.
     await records.write([{ name, before, after: { ...before, sync: syncAtStart } }]);
     count('wanted-written');
-    const outcome = await this.#sendAll(name, claim, write.values);
+    const outcome = await this.#sendAll(name, connection, write.values);
     await throttle.awaitTurn(recordCost + records.weigh(name));
     const currentRecord = records.read(name);
     const writeResult = toWriteResult(
@@ -91,41 +96,41 @@ export class DesiredWriter {
    * can buffer them for longer than the backoff, so without this step a device that has already reported the desired
    * values would get them again.
    */
-  async #fetchValues(name: string): Promise<void> {
+  async #fetchBufferedReports(name: string): Promise<void> {
     const { records } = this.#owner;
     const record = records.read(name);
-    const { claim } = record;
+    const { claim: connection } = record;
     // `isOld` marks a node of an earlier release, which cannot be queried.
-    if ((record.sync?.tries ?? 0) === 0 || claim?.session === undefined || claim.isOld === true) return;
-    const unsent = await this.#holders
-      .activity(claim.node, name)
+    if ((record.sync?.tries ?? 0) === 0 || connection?.session === undefined || connection.isOld === true) return;
+    const unsent = await this.#deviceNodes
+      .activity(connection.node, name)
       .catch((error: unknown) => reportRetry(this.#context, error));
     if (unsent === undefined || unsent.values.length === 0) return;
     await this.#context.throttle.awaitTurn(recordCost + records.weigh(name));
     // Apply the values only if the connection is unchanged. Otherwise the name may belong to another device by now.
     const update = { name, claim: undefined, activity: { values: unsent.values, log: [] } };
-    if (records.read(name).claim?.session === claim.session) await this.#owner.applyUpdates([update]);
+    if (records.read(name).claim?.session === connection.session) await this.#owner.applyUpdates([update]);
   }
 
   /**
    * Sends all values in one write, and one by one if that is invalid. Some protocols write only one property at a time,
    * and one invalid value must not block the others.
    */
-  async #sendAll(name: string, claim: Claim, values: Values): Promise<DeviceCommandOutcome> {
+  async #sendAll(name: string, connection: Claim, values: Values): Promise<DeviceCommandOutcome> {
     if ((await this.#context.hold.isUpdating?.(name)) === true) return failure('overloaded', 'it updates its firmware');
-    const combinedOutcome = await this.#send(name, claim, values);
+    const combinedOutcome = await this.#send(name, connection, values);
     if (!isInvalid(combinedOutcome) || Object.keys(values).length === 1) return combinedOutcome;
     let result: DeviceCommandOutcome | undefined;
     for (const [property, value] of Object.entries(values)) {
       await this.#context.throttle.awaitTurn(commandCost);
-      const outcome = await this.#send(name, claim, { [property]: value });
+      const outcome = await this.#send(name, connection, { [property]: value });
       if (outcome.status === 'failed' && !isInvalid(outcome)) return outcome;
       if (result?.status !== 'failed') result = outcome;
     }
     return result ?? combinedOutcome;
   }
 
-  async #send(name: string, claim: Claim, values: Values): Promise<DeviceCommandOutcome> {
+  async #send(name: string, connection: Claim, values: Values): Promise<DeviceCommandOutcome> {
     // Pass a deep copy, because a protocol may modify its input, and many devices share these values.
     const input: unknown = JSON.parse(JSON.stringify(values));
     const recordInHistory = beginNote(this.#context, name, {
@@ -133,7 +138,7 @@ export class DesiredWriter {
       input: values,
       node: this.#context.self.name,
     });
-    const outcome = await this.#sender.send(name, claim, {
+    const outcome = await this.#sender.send(name, connection, {
       name: 'write',
       input,
       wait: 'replied',

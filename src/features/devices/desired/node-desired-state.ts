@@ -32,9 +32,9 @@ import { deviceMetrics } from '../device-metrics.js';
 
 /**
  * Returns the factory with which the device directory starts desired state. The feature loader imports this file on
- * first use, and requires the export name `extend`.
+ * first use.
  */
-export function extend(host: FeatureHost): (parts: DesiredStateParts) => RunningDesiredState {
+export function createExtension(host: FeatureHost): (parts: DesiredStateParts) => RunningDesiredState {
   return (parts) => new NodeDesiredState(host, parts);
 }
 
@@ -51,7 +51,7 @@ const restoreBatchSize = 64;
  */
 class NodeDesiredState implements RunningDesiredState {
   /** Resolves when the table has been read for the first time. */
-  readonly known: Promise<void>;
+  readonly firstRead: Promise<void>;
   readonly #parts: DesiredStateParts;
   readonly #products: Products;
   readonly #table: DesiredTable;
@@ -73,12 +73,12 @@ class NodeDesiredState implements RunningDesiredState {
     this.#table = new DesiredTable(context, deps);
     this.#cache = new DesiredCache(context, deps.wire);
     this.#reconciler = new DesiredReconciler(context, owner, deps.holders, this.#cache);
-    this.known = new Promise((resolve) => {
+    this.firstRead = new Promise((resolve) => {
       this.#onFirstRead = resolve;
     });
-    this.#refreshLoop = new Rounds(context, 500, () => this.#check());
+    this.#refreshLoop = new Rounds(context, 500, () => this.#refreshPeriodically());
     this.#refreshLoop.restart(0);
-    owner.changeDesiredValues = (name, change) => this.#changeOwned(name, change);
+    owner.changeDesiredValues = (name, change) => this.#changeOnRecordOwner(name, change);
     this.#metrics = new CounterMetrics(host.parts, () => [deviceMetrics.wantedWaiting.reading(this.#reconciler.size)]);
   }
 
@@ -151,12 +151,12 @@ class NodeDesiredState implements RunningDesiredState {
    * days offline, along with its desired values.
    */
   async #register(name: string): Promise<void> {
-    const { entry, claim } = (await this.#parts.owner.call(name, 'get', {})).record;
-    if (entry === undefined && claim !== undefined) await this.#parts.put(name);
+    const { entry, claim: lastConnection } = (await this.#parts.owner.call(name, 'get', {})).record;
+    if (entry === undefined && lastConnection !== undefined) await this.#parts.put(name);
   }
 
   /** Changes the desired values of one device. Runs on the owner of the device's record. */
-  async #changeOwned(
+  async #changeOnRecordOwner(
     name: string,
     change: DesiredChange,
   ): Promise<{ readonly wish: DesiredSpec; readonly isChanged: boolean }> {
@@ -178,9 +178,9 @@ class NodeDesiredState implements RunningDesiredState {
     return { wish: spec, isChanged: true };
   }
 
-  async #check(): Promise<void> {
+  async #refreshPeriodically(): Promise<void> {
     await this.refresh();
-    this.#reconciler.followModels();
+    this.#reconciler.walkIfProductsChanged();
   }
 
   async #read(): Promise<void> {

@@ -138,18 +138,18 @@ export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?
   if (last === undefined) return next;
   // Compare by the order of the reports (`[4]`), or else by time (`[1]`).
   const [earlier, later] = isOlderValue(next[1], last[1], next[4], last[4]) ? [next, last] : [last, next];
-  const [name, timeMs, changes, isPartial, order] = later;
-  if (changes === null && order !== undefined) {
+  const [name, timeMs, laterValue, isPartial, order] = later;
+  if (laterValue === null && order !== undefined) {
     const replaced = findReplaced(earlier, later);
     return replaced === undefined ? later : [name, timeMs, null, false, order, replaced];
   }
   if (isPartial !== true) return later;
-  const merged = mergeByPath(earlier[2], changes);
+  const merged = mergeByPath(earlier[2], laterValue);
   // If a device keeps adding new field names, the merged object outgrows the limit. Keep only the newest fields then,
   // because refusing the value would freeze the property for good.
   if (!isSmall(name, merged)) {
     onDrop?.(`${name.slice(0, 64)} has lost its earlier fields, because a latest value has at most 4 KiB`);
-    return toLastValue(name, changes, false, { timeMs, order });
+    return toLastValue(name, laterValue, false, { timeMs, order });
   }
   // The result is still partial if the earlier value was partial too.
   return toLastValue(name, merged, earlier[3] === true, { timeMs, order });

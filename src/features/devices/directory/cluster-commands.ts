@@ -33,7 +33,7 @@ export interface CommandPlan {
 export const commandedBy: unique symbol = Symbol('commanded by');
 
 /** Options of a command that a node issues on behalf of an account. */
-export type SignedOptions = DeviceCommandOptions & { readonly [commandedBy]?: string | undefined };
+export type OptionsWithIssuer = DeviceCommandOptions & { readonly [commandedBy]?: string | undefined };
 
 /** The outcome of a bulk command for one device. */
 export type NamedOutcome = DeviceCommandOutcome & { readonly device: string };
@@ -50,7 +50,7 @@ const optionNames: ReadonlySet<string> = new Set([
 const concurrentCommandsMax = 128;
 
 /** Validates a command and its options. Throws `invalid-options` or `invalid-value`. */
-export function planCommand(name: string, input: unknown, options: SignedOptions = {}): CommandPlan {
+export function planCommand(name: string, input: unknown, options: OptionsWithIssuer = {}): CommandPlan {
   checkOptionNames(options, optionNames, 'a command');
   const { wait: waitMode = 'replied', ifOffline = 'fail', signal } = options;
   const timeoutMs = findGivenMs('timeout', options.timeout, options.timeoutMs) ?? 10_000;
@@ -86,11 +86,11 @@ export class ClusterCommands {
   readonly #localDevices: HeldDevices;
   readonly #sender: CommandSender;
 
-  constructor(context: DirectoryContext, owners: Owners, holders: Holders, held: HeldDevices) {
+  constructor(context: DirectoryContext, owners: Owners, holders: Holders, localDevices: HeldDevices) {
     this.#context = context;
     this.#owners = owners;
     this.#sources = { context, owners, holders };
-    this.#localDevices = held;
+    this.#localDevices = localDevices;
     this.#sender = new CommandSender(context, holders);
   }
 
@@ -118,15 +118,15 @@ export class ClusterCommands {
   }
 
   async #send(name: string, { order, keepMs, signal }: CommandPlan): Promise<DeviceCommandOutcome> {
-    const held = keepMs === undefined ? this.#localDevices.find(name) : undefined;
-    const localOutcome = held && (await this.#sendLocally(held, order, signal));
+    const localDevice = keepMs === undefined ? this.#localDevices.find(name) : undefined;
+    const localOutcome = localDevice && (await this.#sendLocally(localDevice, order, signal));
     if (localOutcome !== undefined) return localOutcome;
     const [read] = await Promise.allSettled([this.#owners.call(name, 'get', {})]);
     if (read.status === 'rejected') return failure('unreachable', withoutCode(errorText(read.reason)));
-    const { claim, kept = [] } = read.value.record;
+    const { claim: connection, kept: queuedCommands = [] } = read.value.record;
     // A new command must not overtake the queued ones.
-    if (keepMs !== undefined && kept.length > 0) return this.#enqueue(name, order, keepMs);
-    const outcome = await this.#sender.send(name, claim, order, signal);
+    if (keepMs !== undefined && queuedCommands.length > 0) return this.#enqueue(name, order, keepMs);
+    const outcome = await this.#sender.send(name, connection, order, signal);
     return keepMs !== undefined && canBeQueued(outcome) && signal?.aborted !== true
       ? this.#enqueue(name, order, keepMs)
       : outcome;
@@ -138,14 +138,14 @@ export class ClusterCommands {
    * another broker, that this node can no longer reach. Another node may be connected to that server by now.
    */
   async #sendLocally(
-    held: HeldDevice,
+    localDevice: HeldDevice,
     order: OutgoingCommand,
     signal: AbortSignal | undefined,
   ): Promise<DeviceCommandOutcome | undefined> {
-    const outcome = await this.#sender.sendTo(this.#context.self.name, held.name, order, signal);
+    const outcome = await this.#sender.sendTo(this.#context.self.name, localDevice.name, order, signal);
     // A device behind a server is recognized by two things: it stays online for a period after each message, because it
     // has no connection of its own, and its commands are addressed by a topic.
-    const isBehindServer = held.onlineForMs !== undefined && held.port.topic !== undefined;
+    const isBehindServer = localDevice.onlineForMs !== undefined && localDevice.port.topic !== undefined;
     return outcome !== undefined && isBehindServer && isUnreachable(outcome) ? undefined : outcome;
   }
 
@@ -176,7 +176,7 @@ export class ClusterCommands {
   }
 
   /** Polls the device's record until a queued command has an outcome. */
-  async awaitEnd(name: string, id: string, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
+  async awaitQueuedOutcome(name: string, id: string, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
     for (let pauses = 0, failures = 0; ; pauses += 1) {
       checkNotAborted(signal);
       const [read] = await Promise.allSettled([this.#owners.call(name, 'get', { outcomeOf: id })]);

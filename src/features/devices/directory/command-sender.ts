@@ -36,10 +36,10 @@ export class CommandSender {
   ): Promise<DeviceCommandOutcome> {
     const holder = claim?.session === undefined ? undefined : claim.node;
     // A node of an earlier release takes commands only as requests on the bus.
-    if (holder !== undefined && claim?.isOld === true) return this.#request(name, order, signal);
+    if (holder !== undefined && claim?.isOld === true) return this.#sendOnBus(name, order, signal);
     const holderOutcome = holder === undefined ? undefined : await this.sendTo(holder, name, order, signal);
     if (holderOutcome !== undefined && !isUnreachable(holderOutcome)) return holderOutcome;
-    const relayed = holderOutcome && (await this.#relay(name, claim, order, signal));
+    const relayed = holderOutcome && (await this.#sendThroughServer(name, claim, order, signal));
     if (relayed !== undefined) return relayed;
     // The record may be slightly stale, so query the nodes themselves.
     const currentHolder = await this.#holders.find(name);
@@ -51,7 +51,7 @@ export class CommandSender {
     return (
       retryOutcome ??
       holderOutcome ??
-      (claim === undefined ? this.#request(name, order, signal) : explainAbsence(name, claim))
+      (claim === undefined ? this.#sendOnBus(name, order, signal) : explainAbsence(name, claim))
     );
   }
 
@@ -71,7 +71,7 @@ export class CommandSender {
    * Tries each node in turn for a device that talks through a server, such as another broker, because that server may
    * have reconnected to any node.
    */
-  async #relay(
+  async #sendThroughServer(
     name: string,
     claim: Claim | undefined,
     order: OutgoingCommand,
@@ -88,7 +88,7 @@ export class CommandSender {
     return undefined;
   }
 
-  #request(name: string, order: OutgoingCommand, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
+  #sendOnBus(name: string, order: OutgoingCommand, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
     return requestOnBus({ context: this.#context, holders: this.#holders }, name, order, signal);
   }
 }

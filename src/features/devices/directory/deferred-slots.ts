@@ -7,7 +7,7 @@ export interface DeferredSlotsCallbacks {
    * Returns false while the values may have no backup. All due slots are then sent, without the limit on slots per
    * tick.
    */
-  mayWait(): boolean;
+  hasBackup(): boolean;
   /** Starts the write of one device's values. */
   send(name: string): void;
 }
@@ -71,7 +71,7 @@ export class DeferredSlots {
 
   readonly #tick = (): void => {
     const now = this.#clock.now();
-    if (!this.#callbacks.mayWait()) this.#sendDue(now, Infinity);
+    if (!this.#callbacks.hasBackup()) this.#sendDue(now, Infinity);
     else if (now >= this.#roundEnd) {
       this.#roundEnd = nextOnGrid(this.#clock, roundMs);
       for (let at: number = now; at < this.#roundEnd; at += tickMs) this.#sendDue(at, slotsPerTick);

@@ -39,7 +39,7 @@ export function checkEntry(name: string, entry: DeviceEntry): void {
     throw optionError('parent', 'give product/id of another device', parent);
   }
   if (typeof displayName !== 'string') throw optionError('displayName', 'give a string', displayName);
-  if (countDown([labels, secrets, settings], changedFieldsMax + 1, 0) < 0) {
+  if (subtractFields([labels, secrets, settings], changedFieldsMax + 1, 0) < 0) {
     const text = `the entry of a device has at most ${entryBytesMax} bytes, and a change at most ${changedFieldsMax} fields`;
     throw new ClusterError('too-large', text);
   }
@@ -55,12 +55,12 @@ export function checkEntry(name: string, entry: DeviceEntry): void {
 }
 
 /** Subtracts the number of nested fields of a value from `fieldsLeft`. Stops as soon as the result is negative. */
-function countDown(value: unknown, fieldsLeft: number, depth: number): number {
+function subtractFields(value: unknown, fieldsLeft: number, depth: number): number {
   if (depth > dataDepthMax || !(Array.isArray(value) || isFields(value))) return fieldsLeft;
   let left = fieldsLeft - (Array.isArray(value) ? value.length / 3 : Object.keys(value).length);
   if (left < 0) return left;
   for (const part of Object.values(value)) {
-    left = countDown(part, left, depth + 1);
+    left = subtractFields(part, left, depth + 1);
     if (left < 0) break;
   }
   return left;
@@ -104,7 +104,7 @@ export function changeEntry(current: DeviceEntry | undefined, change: DeviceEntr
  * short. The size ignores `disabled` and counts secrets with at least their typical length, so that disabling a device
  * or replacing its secret is never refused.
  */
-export function weighEntry(entry: DeviceEntry | undefined, wire: DirectoryWire): number {
+export function sizeOfEntry(entry: DeviceEntry | undefined, wire: DirectoryWire): number {
   const { parent, labels, settings, secrets } = entry ?? {};
   return wire.encode([parent, labels, settings]).length + Math.max(typicalSecretsBytes, wire.encode(secrets).length);
 }

@@ -89,27 +89,28 @@ async function chooseReader(
   if (bridge !== undefined) return ofBridge(bridge);
   if (stream !== undefined) return readStream(streams, stream, topic);
   const tenant = findTenant(product);
-  const recording = await listRecording(streams, topic);
-  const findRecorded = async (): Promise<ReadDeviceHistory | undefined> => (await loadRecorded()).findReader(product);
-  if (!recording.some((info) => findTenant(info.name) === tenant && retainsHistory(info))) {
-    return (await findRecorded()) ?? readStream(streams, chooseStream(recording, topic, tenant), topic);
+  const candidateStreams = await listStreamsThatRecord(streams, topic);
+  const findHistoryReader = async (): Promise<ReadDeviceHistory | undefined> =>
+    (await loadRecorded()).findReader(product);
+  if (!candidateStreams.some((info) => findTenant(info.name) === tenant && retainsHistory(info))) {
+    return (await findHistoryReader()) ?? readStream(streams, chooseStream(candidateStreams, topic, tenant), topic);
   }
   // The stream may have deleted its oldest records, so the recorded history fills in the time before them.
-  const name = chooseStream(recording, topic, tenant);
-  const ofStream = readStream(streams, name, topic);
+  const name = chooseStream(candidateStreams, topic, tenant);
+  const streamReader = readStream(streams, name, topic);
   // Each partition deletes its records independently, so the stream is complete only from the latest of their start
   // times.
-  const logs = recording.find((one) => one.name === name)?.partitions ?? [{ name }];
+  const partitions = candidateStreams.find((one) => one.name === name)?.partitions ?? [{ name }];
   return async function* (device, range) {
     const uncoveredUntilMs = Math.max(
-      ...(await Promise.all(logs.map((log) => findUncoveredUntilMs(streams, log.name)))),
+      ...(await Promise.all(partitions.map((log) => findUncoveredUntilMs(streams, log.name)))),
     );
     const uncoveredRange = { fromMs: range.fromMs, toMs: Math.min(range.toMs, uncoveredUntilMs) };
-    const recorded = uncoveredRange.fromMs < uncoveredRange.toMs ? await findRecorded() : undefined;
-    if (recorded !== undefined) {
-      yield* withoutTimes(recorded(device, uncoveredRange), () => ofStream(device, uncoveredRange));
+    const historyReader = uncoveredRange.fromMs < uncoveredRange.toMs ? await findHistoryReader() : undefined;
+    if (historyReader !== undefined) {
+      yield* withoutTimes(historyReader(device, uncoveredRange), () => streamReader(device, uncoveredRange));
     }
-    yield* ofStream(device, range);
+    yield* streamReader(device, range);
   };
 }
 
@@ -159,7 +160,7 @@ function readStream(streams: Streams, name: string, topics: string): ReadDeviceH
   };
 }
 
-async function listRecording(streams: Streams, topic: string): Promise<readonly StreamInfo[]> {
+async function listStreamsThatRecord(streams: Streams, topic: string): Promise<readonly StreamInfo[]> {
   const segments = topicToSegments(topic);
   return (await streams.list()).filter(
     ({ name, definition: { topics = [] } }) =>

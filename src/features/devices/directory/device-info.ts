@@ -45,17 +45,17 @@ export function toSentFilter<Filter extends ScopedFilter>(filter: Filter): Filte
   return { ...filter, devices: [], withWanted: withoutUndefined({ devices: filter.devices }) };
 }
 
-function toStatus(device: string, { claim }: DeviceRecord): DeviceStatus {
-  if (claim === undefined) return { device, state: 'unknown' };
-  const { state, sinceMs, node, reason, via, edge } = claim;
+function toStatus(device: string, { claim: connection }: DeviceRecord): DeviceStatus {
+  if (connection === undefined) return { device, state: 'unknown' };
+  const { state, sinceMs, node, reason, via, edge } = connection;
   return withoutUndefined({ device, state, sinceMs, node, reason, via, edge });
 }
 
 /** Converts a record to the event that watchers receive. */
 export function toStateEvent(name: string, record: DeviceRecord): StateEvent {
-  const { entry, claim, sync, revision: version } = record;
+  const { entry, claim: connection, sync, revision: version } = record;
   const desired = sync?.state && { version: sync.version, state: sync.state };
-  const epoch = claim?.session === undefined ? undefined : claim.epoch;
+  const epoch = connection?.session === undefined ? undefined : connection.epoch;
   return Object.assign(
     toStatus(name, record),
     withoutUndefined({ labels: entry?.labels, parent: entry?.parent, version, epoch, wanted: desired }),

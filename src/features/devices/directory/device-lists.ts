@@ -95,7 +95,7 @@ async function readPage(sources: ListSources, input: OwnerCalls['list'][0]): Pro
     const disconnectedSilent = silent.items.filter(({ reason }) => reason !== undefined);
     return mergePages([offline, { items: disconnectedSilent, next: silent.next }], nameOf, limit);
   }
-  const { answers, rest } = await collectResponses(sources, sources.holders.list(input));
+  const { responses: answers, uncoveredSlots: rest } = await collectResponses(sources, sources.holders.list(input));
   let page = mergePages(answers, nameOf, limit);
   await forEachConcurrently(rest, concurrentSlotsMax, async (slot) => {
     const items = await sources.owners.call(slot, 'list', input);
@@ -123,7 +123,7 @@ export async function countRegistered(sources: ListSources, filter: CountFilter)
 }
 
 async function countByState(sources: ListSources, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
-  const { answers, rest } = await collectResponses(sources, sources.holders.count(filter));
+  const { responses: answers, uncoveredSlots: rest } = await collectResponses(sources, sources.holders.count(filter));
   // Deduplicate by slot, because a slot that is moving may appear in two responses.
   const bySlot = new Map(answers.flatMap(({ counts }) => counts));
   await forEachConcurrently(rest, concurrentSlotsMax, async (slot) => {
@@ -135,18 +135,18 @@ async function countByState(sources: ListSources, filter: ScopedFilter): Promise
 }
 
 /**
- * Collects the responses of the nodes. `rest` lists the slots that no response covers, because they are moving between
+ * Collects the responses of the nodes. `uncoveredSlots` lists the slots that no response covers, because they are moving between
  * nodes, or their node has failed or runs an earlier release. The caller queries those individually.
  */
 async function collectResponses<NodeResponse extends { readonly slots: readonly number[] }>(
   { context, owners }: ListSources,
   requests: readonly Promise<NodeResponse>[],
-): Promise<{ readonly answers: readonly NodeResponse[]; readonly rest: readonly number[] }> {
+): Promise<{ readonly responses: readonly NodeResponse[]; readonly uncoveredSlots: readonly number[] }> {
   const responses: NodeResponse[] = [];
   for (const result of await Promise.allSettled(requests)) {
     if (result.status === 'fulfilled') responses.push(result.value);
     else reportRetry(context, result.reason);
   }
   const covered = new Set(responses.flatMap(({ slots }) => slots));
-  return { answers: responses, rest: owners.slots.filter((slot) => !covered.has(slot)) };
+  return { responses: responses, uncoveredSlots: owners.slots.filter((slot) => !covered.has(slot)) };
 }

@@ -2,7 +2,7 @@ import { readField } from '../../../base/errors.js';
 import type { DeviceRef } from '../api/device.js';
 import type { DeviceEntry, DeviceVerdict } from '../api.js';
 import type { ProductPolicy } from '../api/product.js';
-import { findProof, type Proof, type SecretChange } from '../machine/secret-notes.js';
+import { verifyLoginSecret, type VerifiedSecret, type SecretChange } from '../machine/secret-notes.js';
 import { findName, refToName } from './device-name.js';
 import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
@@ -27,8 +27,8 @@ export interface LoginApplicant {
   readonly verify?: (secrets: Readonly<Record<string, string>>) => boolean;
   /** Name of the only secret that `verify` reads. */
   readonly secretName?: string;
-  /** Called if `verify` has accepted a secret. The `Proof` says which one, and since when it is valid. */
-  readonly onProof?: (proof: Proof) => void;
+  /** Called if `verify` has accepted a secret. The `VerifiedSecret` says which one, and since when it is valid. */
+  readonly onProof?: (proof: VerifiedSecret) => void;
 }
 
 /**
@@ -52,11 +52,11 @@ export class DeviceLogins {
   readonly #localDevices: HeldDevices;
   readonly #register: Register;
 
-  constructor(context: DirectoryContext, owners: Owners, held: HeldDevices, register: Register) {
+  constructor(context: DirectoryContext, owners: Owners, localDevices: HeldDevices, register: Register) {
     this.overlaps = new OverlapTimers(context.clock);
     this.#context = context;
     this.#owners = owners;
-    this.#localDevices = held;
+    this.#localDevices = localDevices;
     this.#register = register;
   }
 
@@ -86,7 +86,7 @@ export class DeviceLogins {
       // known to have secrets.
       if (entry === undefined) return ['unavailable', 'this node cannot decrypt its secrets'];
       const refusalOrProof = this.#checkEntry(entry, applicant, ifUnknown !== 'refuse');
-      // Only a `Proof` has `sinceMs`.
+      // Only a `VerifiedSecret` has `sinceMs`.
       return refusalOrProof !== undefined && 'sinceMs' in refusalOrProof
         ? this.#accept(name, applicant, refusalOrProof)
         : refusalOrProof;
@@ -120,7 +120,7 @@ export class DeviceLogins {
    * login with that one marks it as used (`proof.use`), so that nobody can request another one for this device. Marking
    * fails, and the login is refused, if another client has just been issued a replacement.
    */
-  async #accept(device: string, { onProof }: LoginApplicant, proof: Proof): Promise<Refusal | undefined> {
+  async #accept(device: string, { onProof }: LoginApplicant, proof: VerifiedSecret): Promise<Refusal | undefined> {
     const refusal = proof.use && (await this.#markSecretUsed(device, proof.use));
     if (refusal !== undefined) return ['bad-credentials', refusal];
     // After a rotation, the old secret stays valid for a period, the overlap. A connection with it must be closed when
@@ -165,7 +165,7 @@ export class DeviceLogins {
     { disabled, parent, secrets }: DeviceEntry,
     { via, verify, isProofMissing, secretName }: LoginApplicant,
     admitsUnknown: boolean,
-  ): Refusal | Proof | undefined {
+  ): Refusal | VerifiedSecret | undefined {
     if (disabled === true) return ['not-authorized', 'it is disabled'];
     const allowsAnyParent = admitsUnknown && parent === undefined && secrets === undefined;
     if (!allowsAnyParent && via !== undefined && parent !== refToName(via)) {
@@ -175,7 +175,12 @@ export class DeviceLogins {
     if (verify === undefined) return undefined;
     if (secrets === undefined) return admitsUnknown ? undefined : ['not-authorized', noSecretMessage];
     try {
-      const proof = findProof(secrets, (some) => isTrue(verify(some)), secretName, this.#context.clock.wallMs());
+      const proof = verifyLoginSecret(
+        secrets,
+        (some) => isTrue(verify(some)),
+        secretName,
+        this.#context.clock.wallMs(),
+      );
       return proof ?? ['bad-credentials', 'its secret is wrong; correct it in the device, or with device put --secret'];
     } catch (error) {
       this.#context.logger.warn('a device protocol failed to check a login', thrownToFields(error));

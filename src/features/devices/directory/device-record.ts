@@ -77,21 +77,21 @@ export interface DeviceRecord {
 export const noRecord: DeviceRecord = { revision: 0 };
 
 /** Maximum number of command outcomes that are stored per device. */
-export const endedMax = 32;
+export const storedOutcomesMax = 32;
 
 /**
  * The fixed-size header of an encoded record. It lets a scan of a slot select and compare records without decoding
  * them.
  */
-export interface RecordHead {
-  readonly hasKept: boolean;
+export interface RecordHeader {
+  readonly hasQueuedCommands: boolean;
   readonly hasEntry: boolean;
   /** The state of the device. If undefined, the rest of the record must be decoded. */
   readonly state: DeviceState | undefined;
   /** The `hashHolder` of the node that holds the device, or 0 if none does. */
-  readonly holder: number;
+  readonly holderHash: number;
   /** A hash of the version of the claim (see `hashVersion`). */
-  readonly version: number;
+  readonly claimVersionHash: number;
   /** A hash of the record's revision (see `hashVersion`), not the revision itself. */
   readonly revision: number;
   /** The time of the revision, in seconds since 1970. */
@@ -102,15 +102,15 @@ export interface RecordHead {
 const states = [undefined, 'online', 'offline', 'silent', 'unknown'] as const;
 const format = 1;
 /**
- * The header has the format (1 byte), flags (1 byte: bit 0 `hasKept`, bit 1 `hasEntry`, bits 2 to 4 the state), and
- * then `holder`, `version`, `revision` and `changedS` with 4 bytes each.
+ * The header has the format (1 byte), flags (1 byte: bit 0 `hasQueuedCommands`, bit 1 `hasEntry`, bits 2 to 4 the state), and
+ * then `holderHash`, `version`, `revision` and `changedS` with 4 bytes each.
  */
 const headBytes = 18;
 /**
  * A record up to this size is decoded completely. In a larger one, the inputs and outputs of commands stay encoded as
  * `PackedValue`.
  */
-const wholeBytesMax = 8192;
+const eagerDecodeBytesMax = 8192;
 /** MessagePack `nil`, the placeholder for a value that stays encoded. */
 const nilBytes = Uint8Array.of(0xc0);
 
@@ -128,21 +128,21 @@ export function hashVersion(name: string, version: number): number {
 }
 
 /** Reads the header of a record that begins at `start`. */
-export function readHead(bytes: Uint8Array, start = 0): RecordHead {
+export function readHeader(bytes: Uint8Array, start = 0): RecordHeader {
   const flags = bytes[start + 1] ?? 0;
   return {
-    hasKept: (flags & 1) > 0,
+    hasQueuedCommands: (flags & 1) > 0,
     hasEntry: (flags & 2) > 0,
     state: readState(bytes, start),
-    holder: readWord(bytes, start + 2),
-    version: readWord(bytes, start + 6),
+    holderHash: readWord(bytes, start + 2),
+    claimVersionHash: readWord(bytes, start + 6),
     revision: readWord(bytes, start + 10),
     changedS: readWord(bytes, start + 14),
   };
 }
 
 /** Reads only the `state` from the header of a record that begins at `start`. */
-export function readState(block: Uint8Array, start: number): RecordHead['state'] {
+export function readState(block: Uint8Array, start: number): RecordHeader['state'] {
   return states[((block[start + 1] ?? 0) >> 2) & 7];
 }
 
@@ -198,7 +198,7 @@ export class DirectoryWire {
   readRecord(bytes: Uint8Array | undefined): DeviceRecord {
     if (bytes === undefined) return noRecord;
     // Decode queued commands with copies, because their input goes to protocol code, which may mutate it.
-    const codec = readHead(bytes).hasKept ? this.#codec : this.#zeroCopyCodec;
+    const codec = readHeader(bytes).hasQueuedCommands ? this.#codec : this.#zeroCopyCodec;
     if (bytes[0] === format) return this.#decodeRecord(bytes.subarray(headBytes), codec);
     throw new ClusterError('incompatible', `a device record has format ${bytes[0]}: update this node`);
   }
@@ -211,20 +211,20 @@ export class DirectoryWire {
   #decodeRecord(body: Uint8Array, codec: Codec): DeviceRecord {
     // In a large record, the inputs and outputs of commands are cut out before decoding and stay encoded. That works
     // only for plain MessagePack, which the codec marks with `plainByte` as the first byte.
-    if (body.length <= wholeBytesMax || body[0] !== plainByte) return this.decode(body, codec);
+    if (body.length <= eagerDecodeBytesMax || body[0] !== plainByte) return this.decode(body, codec);
     const packed = new Map<string, PackedValue>();
     const bodyWithoutValues = replaceValues(body, (location, bytes) => {
       packed.set(location, new PackedValue(bytes));
       return nilBytes;
     });
-    return mapValues(this.decode(bodyWithoutValues, codec), (_nil, location) => packed.get(location));
+    return mapCommandValues(this.decode(bodyWithoutValues, codec), (_nil, location) => packed.get(location));
   }
 
   #encodeRecord(record: DeviceRecord): Uint8Array {
     if ((record.kept ?? record.ended) === undefined) return this.encode(record);
     const packed = new Map<string, Uint8Array>();
     const bodyWithoutValues = this.encode(
-      mapValues(record, (value, location) =>
+      mapCommandValues(record, (value, location) =>
         value instanceof PackedValue ? void packed.set(location, value.bytes) : value,
       ),
     );
@@ -232,7 +232,7 @@ export class DirectoryWire {
     // If some value needs more than plain MessagePack, such as a `Map`, the codec uses another encoding for the whole
     // record. The values that are still encoded cannot be spliced into that, so decode them and encode everything
     // again.
-    if (bodyWithoutValues[0] !== plainByte) return this.encode(mapValues(record, (value) => this.unpack(value)));
+    if (bodyWithoutValues[0] !== plainByte) return this.encode(mapCommandValues(record, (value) => this.unpack(value)));
     return replaceValues(bodyWithoutValues, (location, bytes) => packed.get(location) ?? bytes);
   }
 
@@ -243,9 +243,9 @@ export class DirectoryWire {
   /**
    * Merges the records from the sides of a partition. The later entry wins. The exception is a side whose owner started
    * without the earlier records (`isPartial`): it could not see the real entry, so its entry never replaces one from a
-   * complete side. Calls `dropped` if a different entry has lost.
+   * complete side. Calls `onConflict` if a different entry has lost.
    */
-  merge(name: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array {
+  merge(name: string, sides: readonly RecordSide[], onConflict?: () => void): Uint8Array {
     const all = sides.map(({ value, isPartial = false }) => ({ record: this.readRecord(value), isPartial }));
     const [winner, ...others] = all
       .filter(({ record }) => (record.entryRevision ?? record.entry) !== undefined)
@@ -256,11 +256,11 @@ export class DirectoryWire {
       )
       .map(({ record }) => record);
     const { entry, entryRevision } = winner ?? noRecord;
-    if (others.some((other) => !sameBytes(this.encode([other.entry]), this.encode([entry])))) dropped?.();
+    if (others.some((other) => !sameBytes(this.encode([other.entry]), this.encode([entry])))) onConflict?.();
     const joined = all.map(({ record }) => record).reduce((one, other) => this.#join(one, other));
-    const { wish, ...otherFields } = joined;
+    const { wish: desired, ...otherFields } = joined;
     // Desired values are kept only if the device still has an entry.
-    return this.writeRecord(name, { ...otherFields, entry, entryRevision, ...(entry && wish && { wish }) });
+    return this.writeRecord(name, { ...otherFields, entry, entryRevision, ...(entry && desired && { wish: desired }) });
   }
 
   #join(one: DeviceRecord, other: DeviceRecord): DeviceRecord {
@@ -280,7 +280,10 @@ export class DirectoryWire {
  * Maps the input of each queued command, and the output of each finished one. `location` names the list and the index of
  * the value, such as `kept 0` or `ended 3`.
  */
-export function mapValues(record: DeviceRecord, change: (value: unknown, location: string) => unknown): DeviceRecord {
+export function mapCommandValues(
+  record: DeviceRecord,
+  change: (value: unknown, location: string) => unknown,
+): DeviceRecord {
   const kept = record.kept?.map((one, at) => ({ ...one, input: change(one.input, `kept ${at}`) }));
   const ended = record.ended?.map(
     ([id, one], at) => [id, 'output' in one ? { ...one, output: change(one.output, `ended ${at}`) } : one] as const,
@@ -312,5 +315,8 @@ function mergeCommands(one: DeviceRecord, other: DeviceRecord): Pick<DeviceRecor
   for (const command of [...(one.kept ?? []), ...(other.kept ?? [])]) {
     if (!ended.has(command.id) && kept.get(command.id)?.isSending !== true) kept.set(command.id, command);
   }
-  return { kept: [...kept.values()].toSorted((a, b) => a.keptMs - b.keptMs), ended: [...ended].slice(-endedMax) };
+  return {
+    kept: [...kept.values()].toSorted((a, b) => a.keptMs - b.keptMs),
+    ended: [...ended].slice(-storedOutcomesMax),
+  };
 }

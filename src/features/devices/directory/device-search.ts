@@ -94,8 +94,8 @@ export class DeviceSearch {
 
   async #queryNodes(keys: readonly string[]): Promise<SearchResult> {
     const { holders, slots } = this.#deps;
-    const { asked, hasOldNodes } = holders.search(keys);
-    const responses = (await Promise.allSettled(asked)).flatMap((result) => {
+    const { responses: pendingResponses, hasOldNodes } = holders.search(keys);
+    const responses = (await Promise.allSettled(pendingResponses)).flatMap((result) => {
       if (result.status === 'rejected') reportRetry(this.#context, result.reason);
       return result.status === 'rejected' ? [] : [result.value];
     });

@@ -66,10 +66,10 @@ export class DeviceVisits {
   readonly #peers: VisitPeers;
   readonly #knownHolders = new BoundedMap<string, KnownHolder>(100_000);
 
-  constructor(context: DirectoryContext, owners: Owners, held: HeldDevices, peers: VisitPeers) {
+  constructor(context: DirectoryContext, owners: Owners, localDevices: HeldDevices, peers: VisitPeers) {
     this.#context = context;
     this.#owners = owners;
-    this.#localDevices = held;
+    this.#localDevices = localDevices;
     this.#peers = peers;
   }
 
@@ -89,13 +89,13 @@ export class DeviceVisits {
 
   /** Handles a visit from another node's `find`, and returns whether this node retains the device. */
   receive({ name, clientId, hasConnection, isMessage, reply }: Visit): boolean {
-    const held = this.#localDevices.find(name);
-    if (held?.isConnected !== true || held.edge !== undefined) return false;
+    const device = this.#localDevices.find(name);
+    if (device?.isConnected !== true || device.edge !== undefined) return false;
     // Give the device up in two cases. A visitor with a connection has the same client id, so it is the device itself,
     // which has reconnected. Or both are connectionless (`onlineForMs`), so the device merely has a new address.
-    if (hasConnection ? held.port.clientId === clientId : held.port.onlineForMs !== undefined) return false;
-    if (isMessage) this.#localDevices.onMessage(held);
-    if (reply !== undefined) held.port.answer?.(reply);
+    if (hasConnection ? device.port.clientId === clientId : device.port.onlineForMs !== undefined) return false;
+    if (isMessage) this.#localDevices.onMessage(device);
+    if (reply !== undefined) device.port.answer?.(reply);
     return true;
   }
 
@@ -104,11 +104,11 @@ export class DeviceVisits {
    * triggers this check all the time, so otherwise any short pause of the holder would disconnect the device.
    */
   async #recheckHolder(node: string, visit: Visit): Promise<VisitResult> {
-    const retains = this.#peers.visit(node, visit).catch((error: unknown) => {
+    const keepsDevice = this.#peers.visit(node, visit).catch((error: unknown) => {
       reportRetry(this.#context, error);
       return false;
     });
-    if (!(await endsInTime(this.#context.clock, responseTimeoutMs, retains)) || (await retains)) {
+    if (!(await endsInTime(this.#context.clock, responseTimeoutMs, keepsDevice)) || (await keepsDevice)) {
       return this.#remember(node, visit);
     }
     this.#knownHolders.delete(keyOf(visit));
@@ -134,11 +134,15 @@ export class DeviceVisits {
 
   async #readHolder({ name }: Visit): Promise<VisitResult | { readonly node: string }> {
     const { self, members } = this.#context;
-    const { claim } = (await this.#owners.call(name, 'get', {})).record;
-    if (claim?.session === undefined) return 'nowhere';
+    const { claim: connection } = (await this.#owners.call(name, 'get', {})).record;
+    if (connection?.session === undefined) return 'nowhere';
     // Only another node that is still in the same run (`epoch`) can hold the device. `isOld` marks a node of an earlier
     // release, which cannot be queried.
-    return claim.node !== self.name && claim.isOld !== true && members.get(claim.node) === claim.epoch ? claim : 'here';
+    return connection.node !== self.name &&
+      connection.isOld !== true &&
+      members.get(connection.node) === connection.epoch
+      ? connection
+      : 'here';
   }
 
   #remember(node: string, visit: Visit): 'elsewhere' {

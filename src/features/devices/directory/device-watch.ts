@@ -14,9 +14,9 @@ import { Rounds } from './rounds.js';
 interface Watched {
   event: StateEvent;
   /** The state that was last yielded to the reader. */
-  told: DeviceState | undefined;
+  yieldedState: DeviceState | undefined;
   /** The value of `#eventCount` when the last event about this device arrived. */
-  arrival: number;
+  lastEventNumber: number;
   /** When the owner was first found to have no record of the device. */
   missingAt: number | undefined;
 }
@@ -86,10 +86,10 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     while (this.#activeWatches.has(this)) {
       for (const watched of this.#changed) {
         this.#changed.delete(watched);
-        if (watched.told === watched.event.state) continue;
+        if (watched.yieldedState === watched.event.state) continue;
         const { version: _version, epoch: _epoch, wanted: _desired, ...eventFields } = watched.event;
         const { labels: _labels, parent: _parent, ...value } = eventFields;
-        watched.told = value.state;
+        watched.yieldedState = value.state;
         return { done: false, value };
       }
       await new Promise<void>((resolve) => {
@@ -130,8 +130,10 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     }
     this.#eventCount += 1;
     // A device that no longer matches the filter is reported as `unknown`, without further details.
-    this.#set(slot, isSelected ? event : { device: event.device, state: 'unknown', version: event.version }).arrival =
-      this.#eventCount;
+    this.#set(
+      slot,
+      isSelected ? event : { device: event.device, state: 'unknown', version: event.version },
+    ).lastEventNumber = this.#eventCount;
   }
 
   /**
@@ -145,18 +147,23 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
 
   #set(slot: number, event: StateEvent): Watched {
     const devices = this.#slots.get(slot) ?? new Map<string, Watched>();
-    const watched = devices.get(event.device) ?? { event, told: undefined, arrival: 0, missingAt: undefined };
+    const watched = devices.get(event.device) ?? {
+      event,
+      yieldedState: undefined,
+      lastEventNumber: 0,
+      missingAt: undefined,
+    };
     this.#slots.set(slot, devices.set(event.device, watched));
     watched.event = event;
     watched.missingAt = undefined;
-    if (watched.told === event.state) return watched;
+    if (watched.yieldedState === event.state) return watched;
     this.#changed.add(watched);
     this.#readers.shift()?.();
     return watched;
   }
 
   async #compare(slot: number): Promise<void> {
-    const arrivalsAtStart = this.#eventCount;
+    const eventCountAtStart = this.#eventCount;
     const found = new Set<string>();
     let digest: number | undefined;
     for (let after: string | undefined = ''; after !== undefined;) {
@@ -176,22 +183,30 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
         if (this.#isFalseNodeLoss(event, watched)) continue;
         found.add(event.device);
         // Do not overwrite an event that has arrived during this comparison, unless the owner's state is newer.
-        if (watched === undefined || watched.arrival <= arrivalsAtStart || event.version > watched.event.version) {
+        if (
+          watched === undefined ||
+          watched.lastEventNumber <= eventCountAtStart ||
+          event.version > watched.event.version
+        ) {
           this.#set(slot, event);
         }
       }
       // Only a full page can have a successor.
       after = page.states[statesPerPage - 1]?.device;
     }
-    if (this.#reconcileUnlisted(slot, found, arrivalsAtStart) && digest !== undefined) this.#digests.set(slot, digest);
-    else this.#digests.delete(slot);
+    if (this.#reconcileUnlisted(slot, found, eventCountAtStart) && digest !== undefined) {
+      this.#digests.set(slot, digest);
+    } else this.#digests.delete(slot);
   }
 
   /** Handles the watched devices that the owner did not list. Returns false if the slot must be read again. */
-  #reconcileUnlisted(slot: number, found: ReadonlySet<string>, arrivalsAtStart: number): boolean {
+  #reconcileUnlisted(slot: number, found: ReadonlySet<string>, eventCountAtStart: number): boolean {
     let isUpToDate = true;
     for (const [name, watched] of this.#slots.get(slot) ?? []) {
-      if (watched.arrival > arrivalsAtStart || (!found.has(name) && !this.#handleMissingRecord(slot, watched))) {
+      if (
+        watched.lastEventNumber > eventCountAtStart ||
+        (!found.has(name) && !this.#handleMissingRecord(slot, watched))
+      ) {
         isUpToDate = false;
       }
     }
@@ -213,15 +228,15 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
       if (event.version / 1e6 < clock.wallMs() / 1000 - forgetS) this.#slots.get(slot)?.delete(event.device);
       return true;
     }
-    const isLive = members.get(event.node ?? '') === epoch;
+    const isNodeAlive = members.get(event.node ?? '') === epoch;
     watched.missingAt ??= clock.now();
     // Wait only briefly if the device's node is gone, because that node cannot rewrite the record.
-    if (clock.now() < watched.missingAt + (isLive ? repairMs : 400)) {
+    if (clock.now() < watched.missingAt + (isNodeAlive ? repairMs : 400)) {
       this.compareSoon();
       return false;
     }
-    const state = isLive || event.edge !== undefined ? 'unknown' : 'offline';
-    this.#set(slot, { ...event, state, reason: isLive ? 'record-lost' : 'node-lost', sinceMs: clock.wallMs() });
+    const state = isNodeAlive || event.edge !== undefined ? 'unknown' : 'offline';
+    this.#set(slot, { ...event, state, reason: isNodeAlive ? 'record-lost' : 'node-lost', sinceMs: clock.wallMs() });
     return true;
   }
 }

@@ -6,7 +6,7 @@ import type { TurnBudget } from '../../../base/time/turn-budget.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
 import type { DataKeys } from '../../../host/data-keys.js';
 import type { HistoryNotes } from '../api/history-notes.js';
-import type { MessageHold } from '../api/message-hold.js';
+import type { RolloutHooks } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
 import type { Uptime } from '../api/uptime.js';
 
@@ -26,7 +26,7 @@ export interface DirectoryContext {
   /** Records commands in the device history. */
   readonly notes: HistoryNotes;
   /** Lets a firmware rollout delay the writes of desired values to a device. */
-  readonly hold: Pick<MessageHold, 'isUpdating'>;
+  readonly hold: Pick<RolloutHooks, 'isUpdating'>;
   /** The keys that encrypt stored secrets. */
   readonly dataKeys: DataKeys;
   /** Called when this node has stored or read an unencrypted secret. */

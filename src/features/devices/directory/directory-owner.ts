@@ -8,8 +8,8 @@ import { type DesiredStateLoader, desiredUnavailableError } from '../desired/des
 import { type Activity, findLastConnection, mergeActivity, withoutGrowth } from './activity.js';
 import { judgeOrigin, unknownOriginMessage } from './backups/update-origin.js';
 import { CommandSender } from './command-sender.js';
-import { changeEntry, invalidatesLogins, weighEntry } from './device-entry.js';
-import { type DeviceRecord, type DirectoryWire, mapValues, noRecord } from './device-record.js';
+import { changeEntry, invalidatesLogins, sizeOfEntry } from './device-entry.js';
+import { type DeviceRecord, type DirectoryWire, mapCommandValues, noRecord } from './device-record.js';
 import type { DirectoryUpdate, Eviction, OwnerCalls, Owners } from './directory-calls.js';
 import { listEntryChanges } from './entry-changes.js';
 import type { Holders } from './holders.js';
@@ -86,7 +86,7 @@ export class DirectoryOwner implements Owners {
   /** One key that maps to each slot, used to address the slot's owner. */
   readonly #slotKeys = new Map<number, string>();
   /** Whether the node of a claim is still a member, and has not restarted, which would change its epoch. */
-  readonly #isLive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
+  readonly #isNodeAlive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
   /** One handler for each call of `OwnerCalls`, whose names are part of the wire protocol. */
   readonly #handlers: Handlers = {
     get: async ({ key, slot }, request) => ({
@@ -109,7 +109,7 @@ export class DirectoryOwner implements Owners {
       // `throttle` limits the directory's work per turn of the event loop. A command costs four times its size, because
       // it is validated and encoded twice.
       await this.#context.throttle.awaitTurn((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
-      return this.#commandQueue.keep(key, command);
+      return this.#commandQueue.enqueue(key, command);
     },
     cancel: ({ key }, id) => this.#commandQueue.cancel(key, id),
     // Applies the claims and latest values that a holder sends.
@@ -246,7 +246,7 @@ export class DirectoryOwner implements Owners {
     if (bySelf && before.entry !== undefined) return 'unchanged';
     const { present, entry, isAboutSecrets } = this.#applyChange(name, before.entry, change);
     if (entry === present) return 'unchanged';
-    const weigh = (one: DeviceRecord['entry']): number => weighEntry(one, this.#deps.wire);
+    const weigh = (one: DeviceRecord['entry']): number => sizeOfEntry(one, this.#deps.wire);
     // Throws if the entry would grow while memory is short. `asked` says that a caller has requested the change, and
     // can be told of a refusal.
     throwRefusal(this.#records.findRefusal(name, 'asked', () => weigh(entry) - weigh(present)));
@@ -331,15 +331,15 @@ export class DirectoryOwner implements Owners {
   #addUpdate(record: DeviceRecord, update: DirectoryUpdate, evictions: Eviction[]): DeviceRecord {
     const { name, claim, activity, since, savedMs } = update;
     const { wire } = this.#deps;
-    const claimed = claim === undefined ? record : this.#applyClaim(name, record, claim, evictions);
-    if (savedMs !== undefined && isEmpty(claimed) && (activity?.values.length ?? 0) > 0) {
+    const withClaim = claim === undefined ? record : this.#applyClaim(name, record, claim, evictions);
+    if (savedMs !== undefined && isEmpty(withClaim) && (activity?.values.length ?? 0) > 0) {
       this.onDrop(name, 'saved values have found no record of their device');
     }
-    if (activity !== undefined) this.#refusals.note(name, activity.log, !isEmpty(claimed));
+    if (activity !== undefined) this.#refusals.note(name, activity.log, !isEmpty(withClaim));
     // Activity does not create a record, or an unauthenticated client could fill the directory with refused names.
-    if (activity === undefined || isEmpty(claimed)) return claimed;
+    if (activity === undefined || isEmpty(withClaim)) return withClaim;
     const stored = wire.activityOf(record);
-    evictions.push(...findConnectionNumberNotice(name, claimed.claim, stored, activity));
+    evictions.push(...findConnectionNumberNotice(name, withClaim.claim, stored, activity));
     const merged = mergeActivity(stored, activity, (why) => this.onDrop(name, why));
     const bytes = wire.encode(merged);
     // Values from a backup or a data directory do not count as growth: they are already stored, under their own limit.
@@ -347,8 +347,8 @@ export class DirectoryOwner implements Owners {
     // The device has already been told that its report was accepted. So if memory is short, store what fits instead of
     // failing.
     const refusal = this.#records.findRefusal(name, 'acknowledged', () => growth);
-    if (refusal === undefined) return { ...claimed, activity: bytes };
-    return { ...claimed, activity: wire.encode(withoutGrowth(stored, merged, () => this.onDrop(name, refusal.why))) };
+    if (refusal === undefined) return { ...withClaim, activity: bytes };
+    return { ...withClaim, activity: wire.encode(withoutGrowth(stored, merged, () => this.onDrop(name, refusal.why))) };
   }
 
   /**
@@ -356,7 +356,9 @@ export class DirectoryOwner implements Owners {
    * removal and comes from a node that has left or restarted since, so it never learned of the removal.
    */
   #isFromBeforeRemoval(claim: Claim, record: DeviceRecord): boolean {
-    return isEmpty(record) && claim.session !== undefined && claim.version < record.revision && !this.#isLive(claim);
+    return (
+      isEmpty(record) && claim.session !== undefined && claim.version < record.revision && !this.#isNodeAlive(claim)
+    );
   }
 
   #isOutdated(update: DirectoryUpdate, record: DeviceRecord): boolean {
@@ -373,7 +375,7 @@ export class DirectoryOwner implements Owners {
   #applyClaim(name: string, record: DeviceRecord, claim: Claim, evictions: Eviction[]): DeviceRecord {
     const { session } = claim;
     const currentClaim = record.claim;
-    const verdict = judgeClaim(currentClaim, claim, this.#isLive);
+    const verdict = judgeClaim(currentClaim, claim, this.#isNodeAlive);
     const isDisabled = record.entry?.disabled === true;
     if (session !== undefined && (isDisabled || verdict === 'superseded')) {
       evictions.push({ name, session, version: currentClaim?.version ?? 0, reason: isDisabled ? 'kicked' : 'moved' });
@@ -381,7 +383,7 @@ export class DirectoryOwner implements Owners {
     }
     if (verdict !== 'accepted') return record;
     if (currentClaim?.node !== claim.node && claim.isOld !== true) this.#evict(name, currentClaim, 'moved');
-    if (!this.#isLive(claim)) this.#sweeper.restart();
+    if (!this.#isNodeAlive(claim)) this.#sweeper.restart();
     return { ...record, claim: applyClaim(currentClaim, claim) };
   }
 
@@ -399,7 +401,7 @@ export class DirectoryOwner implements Owners {
    * with the records.
    */
   #evict(name: string, claim: Claim | undefined, reason: Eviction['reason']): void {
-    if (claim?.session === undefined || claim.isOld === true || !this.#isLive(claim)) return;
+    if (claim?.session === undefined || claim.isOld === true || !this.#isNodeAlive(claim)) return;
     const { node, session, version } = claim;
     this.#deps.holders
       .evict(node, { name, session, version, reason })
@@ -417,13 +419,13 @@ function toGetResponse(record: DeviceRecord, request: OwnerCalls['get'][0], wire
   // An otherwise empty record retains its outcomes, because only they distinguish it from the tombstone of a removed
   // device.
   const ended = record.ended?.filter(([id]) => request === undefined || isEmpty(record) || id === request.outcomeOf);
-  return mapValues({ ...record, kept: queued, ended }, (value) => wire.unpack(value));
+  return mapCommandValues({ ...record, kept: queued, ended }, (value) => wire.unpack(value));
 }
 
 /**
  * Values are ordered by the number of the connection through which they arrived. If the record has values with a higher
  * number than the device's current connection, all its new values would count as older and be ignored. This returns a
- * notice that makes the holder raise its number. It has the form of an eviction, but `stays` and the session -1 mean
+ * notice that makes the holder raise its number. It has the form of an eviction, but `currentSession` and the session -1 mean
  * that no session ends.
  */
 function findConnectionNumberNotice(
@@ -432,9 +434,12 @@ function findConnectionNumberNotice(
   stored: Activity,
   update: Activity,
 ): readonly Eviction[] {
-  const [stays, version] = [claim?.session, findLastConnection(stored)];
-  const storedIsFromLaterConnection = stays !== undefined && version > Math.max(stays, findLastConnection(update));
-  return storedIsFromLaterConnection ? [{ name, session: -1, version, reason: 'moved', stays }] : [];
+  const [currentSession, storedConnection] = [claim?.session, findLastConnection(stored)];
+  const storedIsFromLaterConnection =
+    currentSession !== undefined && storedConnection > Math.max(currentSession, findLastConnection(update));
+  return storedIsFromLaterConnection
+    ? [{ name, session: -1, version: storedConnection, reason: 'moved', stays: currentSession }]
+    : [];
 }
 
 function isEmpty({ entry, claim, kept = [] }: DeviceRecord): boolean {

@@ -61,9 +61,9 @@ export class EdgeDevices {
   #cancelRetry: CancelTimer | undefined;
   #isEnded = false;
 
-  constructor(context: DirectoryContext, held: HeldDevices, edge: DeviceEdge) {
+  constructor(context: DirectoryContext, localDevices: HeldDevices, edge: DeviceEdge) {
     this.#context = context;
-    this.#localDevices = held;
+    this.#localDevices = localDevices;
     this.#edge = edge;
     const pattern = `${edge.prefix}/device/{product}/{device}/message/property/report`;
     // The edge's events are published on this node, so those of other nodes are not needed (`broker: false`).
@@ -74,43 +74,45 @@ export class EdgeDevices {
    * Handles a state or latest values from the edge, which is not trusted. The first state of a device returns a request
    * for its values, because reports may have been missed.
    */
-  async take(item: unknown): Promise<ValuesRequest | undefined> {
+  async receive(item: unknown): Promise<ValuesRequest | undefined> {
     await this.#context.throttle.awaitTurn(1);
-    const edgeName = findName(readField(item, 'device'));
+    const nameAtEdge = findName(readField(item, 'device'));
     // An item without a `device` field has latest values.
-    if (edgeName === undefined) {
+    if (nameAtEdge === undefined) {
       this.#receiveValues(item);
       return undefined;
     }
-    const name = findName(this.#toHubRef(edgeName));
+    const name = findName(this.#toHubRef(nameAtEdge));
     if (name === undefined) return undefined;
-    this.#receiveState(name, edgeName, item);
+    this.#receiveState(name, nameAtEdge, item);
     if (
       !this.#devices.has(name) ||
-      this.#requestedDevices.has(edgeName) ||
-      !this.#edge.mayReport(nameToRef(edgeName))
+      this.#requestedDevices.has(nameAtEdge) ||
+      !this.#edge.mayReport(nameToRef(nameAtEdge))
     ) {
       return undefined;
     }
-    this.#requestedDevices.add(edgeName);
-    return { device: edgeName, nowMs: this.#context.clock.wallMs() };
+    this.#requestedDevices.add(nameAtEdge);
+    return { device: nameAtEdge, nowMs: this.#context.clock.wallMs() };
   }
 
   #receiveValues(item: unknown): void {
-    const [edgeName, values] = [findName(readField(item, 'valuesOf')), readField(item, 'values')];
+    const [nameAtEdge, values] = [findName(readField(item, 'valuesOf')), readField(item, 'values')];
     const name =
-      edgeName !== undefined && this.#requestedDevices.has(edgeName) ? findName(this.#toHubRef(edgeName)) : undefined;
+      nameAtEdge !== undefined && this.#requestedDevices.has(nameAtEdge)
+        ? findName(this.#toHubRef(nameAtEdge))
+        : undefined;
     if (name === undefined || !this.#devices.has(name) || !Array.isArray(values)) return;
     const nowMs = this.#context.clock.wallMs();
     for (const entry of values.slice(0, propertiesMax)) {
       const [property, timeMs, value]: readonly unknown[] = Array.isArray(entry) ? entry : [];
       if (typeof property !== 'string' || typeof timeMs !== 'number' || !Number.isFinite(timeMs)) continue;
-      this.#localDevices.outbox.report(name, Math.min(timeMs, nowMs), { [property]: value });
+      this.#localDevices.outbox.addValues(name, Math.min(timeMs, nowMs), { [property]: value });
     }
   }
 
-  #receiveState(name: string, edgeName: string, status: unknown): void {
-    if (this.#isEnded || !this.#edge.mayReportState(nameToRef(edgeName))) return;
+  #receiveState(name: string, nameAtEdge: string, status: unknown): void {
+    if (this.#isEnded || !this.#edge.mayReportState(nameToRef(nameAtEdge))) return;
     if (
       this.#devices.size + this.#overQuota.size >= devicesMax &&
       !this.#devices.has(name) &&
@@ -119,20 +121,20 @@ export class EdgeDevices {
       return this.#localDevices.reportDrop(name, `an edge has at most ${devicesMax} devices`);
     }
     const state = readField(status, 'state');
-    if (state === 'online') return this.#admit(name, edgeName, findName(readField(status, 'via')));
+    if (state === 'online') return this.#admit(name, nameAtEdge, findName(readField(status, 'via')));
     this.#overQuota.delete(name);
     const rawReason = readField(status, 'reason');
     const reason = typeof rawReason === 'string' ? rawReason.slice(0, 64) : undefined;
-    this.#release(name, state === 'offline' || state === 'silent' ? state : 'unknown', reason);
+    this.#markNotOnline(name, state === 'offline' || state === 'silent' ? state : 'unknown', reason);
     this.#admitNext();
   }
 
-  #admit(name: string, edgeName: string, via: string | undefined): void {
+  #admit(name: string, nameAtEdge: string, via: string | undefined): void {
     // An online device already counts towards the quota, even if an earlier connection of this edge reported it.
     if (this.#localDevices.find(name)?.edge === this.#edge.name || this.#hasCapacity()) {
-      return this.#attach(name, edgeName, via);
+      return this.#attach(name, nameAtEdge, via);
     }
-    this.#overQuota.set(name, () => this.#attach(name, edgeName, via));
+    this.#overQuota.set(name, () => this.#attach(name, nameAtEdge, via));
     this.#scheduleRetry();
   }
 
@@ -160,7 +162,7 @@ export class EdgeDevices {
   }
 
   /** Sets or clears the handle of a device, and updates the quota. */
-  #set(name: string, attached: AttachedDevice | undefined): void {
+  #setHandle(name: string, attached: AttachedDevice | undefined): void {
     this.#edge.quota?.add('devices', Number(attached !== undefined) - Number(this.#devices.get(name) !== undefined), 0);
     this.#devices.set(name, attached);
   }
@@ -177,22 +179,22 @@ export class EdgeDevices {
     for (const [name, attached] of this.#devices) {
       await this.#context.throttle.awaitTurn(1);
       if (attached !== undefined) attached.close('edge-lost');
-      else if (!isReplaced()) this.#release(name, 'unknown', 'edge-lost');
+      else if (!isReplaced()) this.#markNotOnline(name, 'unknown', 'edge-lost');
     }
   }
 
   /** Records that a device is no longer online, unless it is now connected in another way. */
-  #release(name: string, state: 'offline' | 'silent' | 'unknown', reason: string | undefined): void {
+  #markNotOnline(name: string, state: 'offline' | 'silent' | 'unknown', reason: string | undefined): void {
     const edge = this.#edge.name;
-    this.#set(name, undefined);
-    const held = this.#localDevices.find(name);
-    if (held !== undefined && held.edge !== edge) return;
-    if (held !== undefined) this.#localDevices.end(held, reason ?? state);
+    this.#setHandle(name, undefined);
+    const localDevice = this.#localDevices.find(name);
+    if (localDevice !== undefined && localDevice.edge !== edge) return;
+    if (localDevice !== undefined) this.#localDevices.end(localDevice, reason ?? state);
     // Write the new state to the device's directory record.
-    this.#localDevices.release(name, { state, reason, edge });
+    this.#localDevices.sendClaimForAbsentDevice(name, { state, reason, edge });
   }
 
-  #attach(name: string, edgeName: string, via: string | undefined): void {
+  #attach(name: string, nameAtEdge: string, via: string | undefined): void {
     const { name: edge, prefix, mayCommand } = this.#edge;
     if (this.#localDevices.find(name)?.edge !== edge) {
       // End any session that the device has at this node through another connection. `Infinity` matches every session.
@@ -203,7 +205,7 @@ export class EdgeDevices {
       remote: 'its edge link',
       via: via === undefined ? undefined : this.#toHubRef(via),
       command: async ({ name: command, input, wait, cancel }) => {
-        const topic = commandTopic(nameToRef(edgeName), command);
+        const topic = commandTopic(nameToRef(nameAtEdge), command);
         if (!mayCommand(topic)) {
           throw new ClusterError(
             'unavailable',
@@ -215,12 +217,12 @@ export class EdgeDevices {
         ).value;
       },
       drop: () => {
-        this.#set(name, undefined);
+        this.#setHandle(name, undefined);
         this.#devices.delete(name);
       },
     };
     this.#overQuota.delete(name);
-    this.#set(name, this.#localDevices.attach(nameToRef(name), port, edge));
+    this.#setHandle(name, this.#localDevices.attach(nameToRef(name), port, edge));
   }
 
   #onReport(event: BusEvent): void {
@@ -228,8 +230,8 @@ export class EdgeDevices {
     // The last name in the header is the edge through which the event has entered this cluster.
     if (event.headers[viaHeader]?.split(' ').at(-1) !== this.#edge.name || typeof properties !== 'object') return;
     // The device need not be known yet, because its first report arrives before its state.
-    const edgeName = findCapturedName(event.captures);
-    const name = edgeName === undefined ? undefined : findName(this.#toHubRef(edgeName));
+    const nameAtEdge = findCapturedName(event.captures);
+    const name = nameAtEdge === undefined ? undefined : findName(this.#toHubRef(nameAtEdge));
     if (name === undefined) return;
     const good = findGoodValues(event.value);
     if (good === undefined) {

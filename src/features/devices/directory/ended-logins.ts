@@ -4,7 +4,7 @@ import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import type { Logger } from '../../../base/logger.js';
 import { every } from '../../../base/time/every.js';
-import type { EndedLogin, Holders } from './holders.js';
+import type { LoginRevocation, Holders } from './holders.js';
 
 export interface EndedLoginsDeps {
   readonly clock: Clock;
@@ -12,7 +12,7 @@ export interface EndedLoginsDeps {
   readonly links: Pick<Links, 'listen'>;
   readonly holders: Pick<Holders, 'endedSince'>;
   /** Called for a revocation that this node had missed, to end the device's logins. */
-  readonly onMissed: (ended: EndedLogin) => void;
+  readonly onMissed: (ended: LoginRevocation) => void;
 }
 
 /**
@@ -23,7 +23,7 @@ export interface EndedLoginsDeps {
  */
 export class EndedLogins {
   readonly #deps: EndedLoginsDeps;
-  readonly #latestByDevice = new BoundedMap<string, EndedLogin>(devicesMax);
+  readonly #latestByDevice = new BoundedMap<string, LoginRevocation>(devicesMax);
   /** Nodes to query, each with the deadline for retries. */
   readonly #nodesToQuery = new Map<string, MonotonicMs>();
   /** Start time of this node. None of its connections is older, so earlier revocations do not matter. */
@@ -41,13 +41,13 @@ export class EndedLogins {
   }
 
   /** Records a revocation, and returns whether it is new to this node. */
-  add(ended: EndedLogin): boolean {
+  add(ended: LoginRevocation): boolean {
     const isNew = ended.atMs > (this.#latestByDevice.get(ended.name)?.atMs ?? -Infinity);
     if (isNew) this.#latestByDevice.set(ended.name, ended);
     return isNew;
   }
 
-  since(sinceMs: number): readonly EndedLogin[] {
+  since(sinceMs: number): readonly LoginRevocation[] {
     return Array.from(this.#latestByDevice, ([, ended]) => ended).filter(({ atMs }) => atMs >= sinceMs);
   }
 

@@ -51,7 +51,7 @@ export type Relay = (device: DeviceRef, route: LastRoute, command: PortCommand) 
  * on one listener. There is one host per node, shared by all its gateways.
  *
  * Gateways call it to check logins, to attach devices, which marks them as online here, and to write their logs. The
- * node then holds these devices: they are tracked in `held`, which publishes `online` and `offline`. In the other
+ * node then holds these devices: they are tracked in `localDevices`, which publishes `online` and `offline`. In the other
  * direction the host delivers commands, both from calls to this node and from requests on the bus, through the `port`
  * that the gateway supplied for each device.
  *
@@ -59,7 +59,7 @@ export type Relay = (device: DeviceRef, route: LastRoute, command: PortCommand) 
  * `online` events of other nodes, which show that a device has moved.
  */
 export class GatewayHost {
-  readonly held: HeldDevices;
+  readonly localDevices: HeldDevices;
   readonly visits: DeviceVisits;
   readonly #peers: HostPeers;
   readonly #context: DirectoryContext;
@@ -68,15 +68,15 @@ export class GatewayHost {
   readonly #gateways = new Set<{ readonly relay: Relay | undefined }>();
   #subscriptions: readonly BusSubscription[] = [];
   /** Prefixes of the subscribed patterns: the empty one, and that of tenants once they are enabled. */
-  #roots: readonly string[] = [''];
+  #topicPrefixes: readonly string[] = [''];
 
   constructor(context: DirectoryContext, owners: Owners, peers: HostPeers) {
     this.#context = context;
     this.#owners = owners;
-    this.held = new HeldDevices(context, owners);
+    this.localDevices = new HeldDevices(context, owners);
     this.#peers = peers;
-    this.visits = new DeviceVisits(context, owners, this.held, peers);
-    this.#logins = new DeviceLogins(context, owners, this.held, peers.register);
+    this.visits = new DeviceVisits(context, owners, this.localDevices, peers);
+    this.#logins = new DeviceLogins(context, owners, this.localDevices, peers.register);
   }
 
   /** Registers a gateway that is starting. The gateway calls the returned function when it stops. */
@@ -88,7 +88,7 @@ export class GatewayHost {
         // Each gateway limits its own commands.
         concurrencyMax: 65_536,
         // Tells the bus whether this node has the device of a command topic.
-        [hasTopic]: (topic: string) => this.#findCommanded(topic) !== undefined,
+        [hasTopic]: (topic: string) => this.#findCommandTarget(topic) !== undefined,
       };
       this.#subscriptions = [
         bus.respond(this.#withRoots(commandPattern), (event, { cancel }) => this.#onRequest(event, cancel), options),
@@ -109,7 +109,7 @@ export class GatewayHost {
 
   /** Extends the subscriptions to the topics of tenants. */
   followTenants(): void {
-    this.#roots = ['', busRootOf('{tenant}')];
+    this.#topicPrefixes = ['', busRootOf('{tenant}')];
     if (this.#gateways.size === 0) return;
     const [commands, takeovers] = this.#subscriptions;
     commands?.update(this.#withRoots(commandPattern));
@@ -117,7 +117,7 @@ export class GatewayHost {
   }
 
   #withRoots(pattern: string): readonly string[] {
-    return this.#roots.map((root) => root + pattern);
+    return this.#topicPrefixes.map((root) => root + pattern);
   }
 
   /**
@@ -163,7 +163,7 @@ export class GatewayHost {
    * handle then does nothing.
    */
   attach(device: DeviceRef, port: DevicePort): AttachedDevice {
-    return this.held.attach(device, port);
+    return this.localDevices.attach(device, port);
   }
 
   /** Handles a device that has declared itself offline, by ending its session at the node that holds it. */
@@ -181,12 +181,12 @@ export class GatewayHost {
   /** Adds a line to the log of a known device. */
   log(device: DeviceRef, kind: DeviceLogEntry['kind'], text: string): void {
     const name = findName(device);
-    if (name !== undefined) this.held.log(name, kind, text);
+    if (name !== undefined) this.localDevices.log(name, kind, text);
   }
 
   /** Counts dropped data of a device, and logs each reason at most once a minute. */
   reportDrop(device: DeviceRef, why: string): void {
-    this.held.reportDrop(refToName(device), why);
+    this.localDevices.reportDrop(refToName(device), why);
   }
 
   /** Checks whether a device has an entry or has reported values. False if its record is unreachable. */
@@ -205,10 +205,12 @@ export class GatewayHost {
   }
 
   async #command(name: string, order: OutgoingCommand, caller: CancelToken): Promise<DeviceCommandOutcome | undefined> {
-    const held = this.held.find(name);
-    if (held === undefined) return undefined;
-    if (held.state === 'silent') return failure('silent', `device ${name} has sent nothing for ${held.quietMs} ms`);
-    return this.#send(name, order, caller, (command) => this.#deliver(held, command));
+    const device = this.localDevices.find(name);
+    if (device === undefined) return undefined;
+    if (device.state === 'silent') {
+      return failure('silent', `device ${name} has sent nothing for ${device.silenceTimeoutMs} ms`);
+    }
+    return this.#send(name, order, caller, (command) => this.#deliver(device, command));
   }
 
   /**
@@ -271,22 +273,22 @@ export class GatewayHost {
   async #sendAndLog(name: string, command: PortCommand, send: () => Promise<unknown>): Promise<unknown> {
     try {
       const output = await send();
-      this.held.log(name, 'command', `${command.name}: ${command.wait}`);
+      this.localDevices.log(name, 'command', `${command.name}: ${command.wait}`);
       return output;
     } catch (error) {
-      this.held.log(name, 'command', `${command.name}: ${withoutCode(errorText(error))}`);
+      this.localDevices.log(name, 'command', `${command.name}: ${withoutCode(errorText(error))}`);
       throw error;
     }
   }
 
   /** Returns the device of a command topic, if it is connected directly to this node. */
-  #findCommanded(topic: string): HeldDevice | undefined {
+  #findCommandTarget(topic: string): HeldDevice | undefined {
     const segments = topicToSegments(topic);
     // The topic of a tenant begins with two more segments, `$tenant` and its name.
     const tenant = segments[0] === 'device' ? undefined : segments.splice(0, 2)[1];
     const [, product = '', device = ''] = segments;
     const name = findCapturedName({ tenant, product, device });
-    const held = name === undefined ? undefined : this.held.find(name);
+    const held = name === undefined ? undefined : this.localDevices.find(name);
     return held?.edge === undefined ? held : undefined;
   }
 
@@ -295,15 +297,15 @@ export class GatewayHost {
    * node that does not have the device must end it without a reply, and not with an error.
    */
   #onRequest(event: BusEvent, cancel: CancelToken): unknown {
-    const held = this.#findCommanded(event.topic);
-    if (held === undefined) return noReplies();
+    const device = this.#findCommandTarget(event.topic);
+    if (device === undefined) return noReplies();
     const name = segmentToText(event.captures['name'] ?? '');
     const { value: input, headers, source: node } = event;
     const wait = headers['wait'] === 'sent' ? 'sent' : 'replied';
     const issuedCommand = { name, input, by: headers[userHeader], node };
     // With `notedHeader`, the sender records the command in the history itself.
-    const recordInHistory = notedHeader in headers ? undefined : beginNote(this.#context, held.name, issuedCommand);
-    const running = this.#deliver(held, { name, input, wait, cancel });
+    const recordInHistory = notedHeader in headers ? undefined : beginNote(this.#context, device.name, issuedCommand);
+    const running = this.#deliver(device, { name, input, wait, cancel });
     if (recordInHistory !== undefined) {
       const toOutcome = (output: unknown): DeviceCommandOutcome =>
         wait === 'sent' ? { status: wait } : { status: wait, output };
@@ -321,8 +323,8 @@ export class GatewayHost {
     const session = readField(value, 'session') ?? version;
     // Versions order the connections of a device across nodes. Make this node's next versions higher than the one that
     // it has just seen, so that a later connection here wins even if the local clock is behind.
-    if (typeof version === 'number') this.held.versions.see(version);
-    this.held.onOnlineAt(source, name, typeof session === 'number' ? session : undefined);
+    if (typeof version === 'number') this.localDevices.versions.observe(version);
+    this.localDevices.onOnlineAt(source, name, typeof session === 'number' ? session : undefined);
   }
 }
 

@@ -4,7 +4,7 @@ import { KeyLimit } from '../../../base/time/rate-limit.js';
 import { after, type CancelTimer, type MonotonicMs, toMonotonicMs } from '../../../base/clock.js';
 import { offlineTopic, onlineTopic } from '../api/device-topic.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
-import { type Claim, isNewerSession, Versions } from '../machine/presence.js';
+import { type Claim, isNewerSession, ClaimVersions } from '../machine/presence.js';
 import type { DeviceRef } from '../api/device.js';
 import { createOrder, type ReportOrder } from '../api/machine/report-order.js';
 import type { AttachedDevice, DeviceLogEntry, DevicePort, ValidatedReport } from '../api.js';
@@ -35,7 +35,7 @@ export interface HeldDevice {
    */
   readonly onlineForMs: number | undefined;
   /** Time without a message after which the device counts as silent. */
-  readonly quietMs: number | undefined;
+  readonly silenceTimeoutMs: number | undefined;
   readonly openedAt: MonotonicMs;
   state: 'online' | 'silent' | 'ended';
   isConnected: boolean;
@@ -50,7 +50,7 @@ export interface HeldDevice {
    * The connection number in the order of the device's reports: values from a higher number count as newer. Initially
    * the version of the device's first claim. While it is 0, the next claim assigns it.
    */
-  connection: number;
+  connectionNumber: number;
   /** Tracks the device's clock. Created by the first report with a timestamp. */
   lag: ClockLag | undefined;
   /** Version of the latest claim. */
@@ -58,7 +58,7 @@ export interface HeldDevice {
   /** Wall time at which the device entered its current state. */
   sinceMs: number;
   /** When the last message arrived. Updated only if the device has `quietMs`. */
-  heardAt: MonotonicMs;
+  lastMessageAt: MonotonicMs;
   /**
    * For a device with `onlineForMs`: a message at or after this time needs a new claim, because it keeps the device
    * online beyond what the last claim covers. 0 forces a new claim, and other devices have `Infinity`.
@@ -109,7 +109,7 @@ const claimExtensionShare = 0.25;
  */
 export class HeldDevices {
   readonly outbox: UpdateOutbox;
-  readonly versions: Versions = new Versions();
+  readonly versions: ClaimVersions = new ClaimVersions();
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   /** Held devices by slot, then by name. An empty slot is retained, because its records may still name this node. */
@@ -149,14 +149,20 @@ export class HeldDevices {
     held.lag = previous?.lag;
     this.#add(held);
     if (staysOnline) {
-      const { session, connection, version, sinceMs } = previous;
+      const { session, connectionNumber: connection, version, sinceMs } = previous;
       // The claim names the client through which commands are sent. If another client with a lasting connection, such
       // as a server, now sends the device's messages, the claim must be renewed.
       const keepsClaim = port.onlineForMs !== undefined || previous.port.clientId === port.clientId;
-      Object.assign(held, { session, connection, version, sinceMs, renewAt: keepsClaim ? previous.renewAt : 0 });
+      Object.assign(held, {
+        session,
+        connectionNumber: connection,
+        version,
+        sinceMs,
+        renewAt: keepsClaim ? previous.renewAt : 0,
+      });
       // An adopted device has inherited the session from its lost node. It has now sent a message here, which is newer
       // than anything at that node, so reset these fields to 0 to start a new session.
-      if (previous.isAdopted === true) held.session = held.connection = held.renewAt = 0;
+      if (previous.isAdopted === true) held.session = held.connectionNumber = held.renewAt = 0;
       this.onMessage(held);
     } else {
       this.log(name, 'connected', `${port.clientId} from ${port.remote}`);
@@ -172,7 +178,7 @@ export class HeldDevices {
   nextOrder(held: HeldDevice | undefined, ownMs: number | undefined): ReportOrder {
     this.#arrivalCount += 1;
     const nowMs = this.#context.clock.wallMs();
-    const order = createOrder(held?.connection ?? 0, this.#arrivalCount, nowMs, ownMs);
+    const order = createOrder(held?.connectionNumber ?? 0, this.#arrivalCount, nowMs, ownMs);
     if (held === undefined || order[3] === undefined) return order;
     held.lag ??= new ClockLag();
     return held.lag.isLive(nowMs, order[3]) ? [order[0], order[1], nowMs, order[3], true] : order;
@@ -183,18 +189,20 @@ export class HeldDevices {
    * that this session uses. The device's new values would count as older than those, so its number is raised above
    * `version`.
    */
-  onOvertaken({ name, stays, version }: Eviction): void {
+  raiseConnectionNumber({ name, stays: noticeSession, version }: Eviction): void {
     const { clock } = this.#context;
     const held = this.find(name);
-    this.versions.see(version);
-    if (held === undefined || held.session !== stays || held.connection >= version) return;
-    const { connection } = held;
-    held.connection = this.versions.next(clock.wallMs());
+    this.versions.observe(version);
+    if (held === undefined || held.session !== noticeSession || held.connectionNumber >= version) return;
+    const { connectionNumber: connection } = held;
+    held.connectionNumber = this.versions.next(clock.wallMs());
     // The values that are still unsent have the old number. If the connection has just begun and the stored number lies
     // in the future, that number comes from a clock that was ahead, and the unsent values are really newer: renumber
     // them. Otherwise they really are older, as after a pause of this node.
     const isNewConnection = clock.now() < after(held.openedAt, firstResponseMs);
-    if (isNewConnection && version > 1000 * clock.wallMs()) this.outbox.renumber(name, connection, held.connection);
+    if (isNewConnection && version > 1000 * clock.wallMs()) {
+      this.outbox.renumber(name, connection, held.connectionNumber);
+    }
   }
 
   /**
@@ -220,8 +228,8 @@ export class HeldDevices {
     const held: HeldDevice = {
       ...this.#create(nameToRef(name), port, undefined),
       onlineForMs,
-      quietMs: onlineForMs,
-      heardAt: toMonotonicMs(clock.now() + lastSeenMs - clock.wallMs()),
+      silenceTimeoutMs: onlineForMs,
+      lastMessageAt: toMonotonicMs(clock.now() + lastSeenMs - clock.wallMs()),
       isConnected: false,
       isAdopted: true,
       // Use a slightly older session than the lost node's. That node may only be partitioned, and must then win the
@@ -229,7 +237,7 @@ export class HeldDevices {
       session: session - 2,
       sinceMs,
     };
-    this.versions.see(version);
+    this.versions.observe(version);
     this.#add(held);
     this.#sendClaim(held, 0);
   }
@@ -260,7 +268,7 @@ export class HeldDevices {
   findSince(name: string): number {
     const held = this.find(name);
     if (held === undefined || held.session === 0) return this.versions.peek(this.#context.clock.wallMs());
-    return held.session + (held.port.givesWay === true ? backdateUs : 0);
+    return held.session + (held.port.yieldsToOtherNode === true ? backdateUs : 0);
   }
 
   /**
@@ -270,7 +278,7 @@ export class HeldDevices {
    */
   onRemoved(name: string, atMs: number | undefined, isLate = false): void {
     const removed = atMs === undefined ? Infinity : Math.floor(atMs) * 1000;
-    this.versions.see(removed);
+    this.versions.observe(removed);
     this.outbox.onRemoved(name, removed, isLate);
   }
 
@@ -278,14 +286,14 @@ export class HeldDevices {
   storeValues(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, isPartial: boolean): void {
     // Values need a record. This claim creates one, and loses against every other claim.
     const needsClaim = this.find(name) === undefined && !this.outbox.hasClaim(name);
-    if (needsClaim) this.release(name, { state: 'unknown', epoch: 0, version: 0 });
-    this.outbox.report(name, timeMs, properties, isPartial);
+    if (needsClaim) this.sendClaimForAbsentDevice(name, { state: 'unknown', epoch: 0, version: 0 });
+    this.outbox.addValues(name, timeMs, properties, isPartial);
   }
 
   /** Ends a device's session unless it is newer than the evicted one. Returns whether it was ended. */
   evict({ name, session, version, reason }: Eviction): boolean {
     const held = this.find(name);
-    this.versions.see(version);
+    this.versions.observe(version);
     if (held === undefined || held.session > session) return false;
     this.#drop(held, reason === 'removed' ? 'kicked' : reason);
     if (reason === 'removed') this.outbox.forget(name);
@@ -306,7 +314,7 @@ export class HeldDevices {
     // release sends and compares no sessions, so start a new session in that case.
     if (session === undefined) held.session = 0;
     // Start a new connection number, because the other node may have received reports in the meantime.
-    held.connection = 0;
+    held.connectionNumber = 0;
     this.#claimAndAnnounce(held);
   }
 
@@ -314,7 +322,11 @@ export class HeldDevices {
    * Sends the owner a claim for a device that this node does not hold, typically that it is now offline. With
    * `mayReturn`, the claim waits briefly in case the device reconnects. Returns the claim's version.
    */
-  release(name: string, claimFields: Pick<Claim, 'state'> & Partial<Claim>, mayReturn = false): number {
+  sendClaimForAbsentDevice(
+    name: string,
+    claimFields: Pick<Claim, 'state'> & Partial<Claim>,
+    mayReturn = false,
+  ): number {
     const { clock, self } = this.#context;
     const sinceMs = clock.wallMs();
     const version = this.versions.next(sinceMs);
@@ -362,16 +374,16 @@ export class HeldDevices {
       port,
       edge,
       onlineForMs,
-      quietMs: onlineForMs ?? policy?.silentAfterMs,
+      silenceTimeoutMs: onlineForMs ?? policy?.silentAfterMs,
       openedAt: now,
       state: 'online',
       isConnected: true,
       session: 0,
-      connection: 0,
+      connectionNumber: 0,
       lag: undefined,
       version: 0,
       sinceMs: clock.wallMs(),
-      heardAt: now,
+      lastMessageAt: now,
       renewAt: Infinity,
       cancelTimer: undefined,
     };
@@ -397,9 +409,9 @@ export class HeldDevices {
 
   /** Called for each message of the device. Resets its silence timeout, and renews its claim if necessary. */
   onMessage(held: HeldDevice): void {
-    if (held.quietMs === undefined || held.state === 'ended') return;
-    held.heardAt = this.#context.clock.now();
-    if (held.heardAt >= held.renewAt) this.#sendClaim(held);
+    if (held.silenceTimeoutMs === undefined || held.state === 'ended') return;
+    held.lastMessageAt = this.#context.clock.now();
+    if (held.lastMessageAt >= held.renewAt) this.#sendClaim(held);
     if (held.state === 'online') return;
     this.#watchSilence(held);
     this.#setState(held, 'online');
@@ -408,12 +420,12 @@ export class HeldDevices {
   /** Sets the timer that marks a device as silent. Time in which the cluster was not listening extends the timeout. */
   #watchSilence(held: HeldDevice, delayMs = 0): void {
     const { clock, throttle, uptime } = this.#context;
-    const { quietMs, heardAt } = held;
+    const { silenceTimeoutMs: quietMs, lastMessageAt: heardAt } = held;
     if (quietMs === undefined) return;
     if (held.onlineForMs !== undefined) uptime.persist();
     const check = (): void => {
       if (held.state === 'ended') return;
-      if (held.heardAt > heardAt) return this.#watchSilence(held);
+      if (held.lastMessageAt > heardAt) return this.#watchSilence(held);
       const overdueMs = Math.max(0, clock.now() - heardAt - quietMs);
       const outageDelayMs = uptime.findDelayMs(quietMs, overdueMs, !held.isConnected);
       if (outageDelayMs > overdueMs) this.#watchSilence(held, outageDelayMs);
@@ -436,10 +448,10 @@ export class HeldDevices {
   #sendClaim(held: HeldDevice, extensionShare = claimExtensionShare): void {
     const { clock, self } = this.#context;
     held.version = this.versions.next(clock.wallMs());
-    held.session ||= held.version - (held.port.givesWay === true ? backdateUs : 0);
-    held.connection ||= held.version;
+    held.session ||= held.version - (held.port.yieldsToOtherNode === true ? backdateUs : 0);
+    held.connectionNumber ||= held.version;
     const { session, version, sinceMs, edge, port, onlineForMs } = held;
-    if (onlineForMs !== undefined) held.renewAt = held.heardAt + extensionShare * onlineForMs;
+    if (onlineForMs !== undefined) held.renewAt = held.lastMessageAt + extensionShare * onlineForMs;
     const state = held.state === 'silent' ? 'silent' : 'online';
     const claim: Claim = {
       state,
@@ -453,7 +465,7 @@ export class HeldDevices {
       edge,
       ...(onlineForMs !== undefined && {
         untilMs: Math.ceil(clock.wallMs() + held.renewAt + onlineForMs - clock.now()),
-        heardMs: Math.floor(clock.wallMs() + held.heardAt - clock.now()),
+        heardMs: Math.floor(clock.wallMs() + held.lastMessageAt - clock.now()),
         topic: port.topic,
       }),
     };
@@ -491,7 +503,7 @@ export class HeldDevices {
     } as const;
     // If the device has moved to another node, that node's claim has a newer session and wins. This one then matters
     // only if that node fails before its claim reaches the owner.
-    const version = this.release(name, claimFields, !finalReasons.has(reason));
+    const version = this.sendClaimForAbsentDevice(name, claimFields, !finalReasons.has(reason));
     if (reason === 'moved') this.outbox.onMoved(name);
     else this.#announce(held, offlineTopic(ref), { reason, version });
     for (const child of this.#children.get(name) ?? []) this.#drop(child, 'parent-offline');
@@ -530,7 +542,7 @@ export class HeldDevices {
       // Skip a device that has changed during the comparison.
       if (this.outbox.hasClaim(name) || localHashes.get(name) !== (held && hashVersion(name, held.version))) continue;
       count('repaired');
-      if (held === undefined) this.release(name, { state: 'offline', reason: 'lost' });
+      if (held === undefined) this.sendClaimForAbsentDevice(name, { state: 'offline', reason: 'lost' });
       else this.#claimAndAnnounce(held);
     }
   }
@@ -560,14 +572,14 @@ class DeviceHandle implements AttachedDevice {
     this.#devices.outbox.addReport(this.#held.name, report);
   }
 
-  offer(report: ValidatedReport): (isAccepted: boolean) => void {
-    return this.#devices.outbox.offer(this.#held.name, report);
+  storeTentatively(report: ValidatedReport): (isAccepted: boolean) => void {
+    return this.#devices.outbox.addTentativeReport(this.#held.name, report);
   }
 
   backUp(lingers?: boolean): Promise<boolean> | undefined {
     const { outbox } = this.#devices;
     const { state, name } = this.#held;
-    return state === 'ended' ? outbox.backups?.cover(name, lingers) : outbox.backUp(name, this.#slot, lingers);
+    return state === 'ended' ? outbox.backups?.replicate(name, lingers) : outbox.backUp(name, this.#slot, lingers);
   }
 
   close(reason: string): void {

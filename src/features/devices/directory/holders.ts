@@ -18,12 +18,12 @@ import type { IndexResult } from './record-index.js';
 import { type DeviceOverlap, overlapToKey } from './secrets/overlap-timers.js';
 
 /** Why the logins of a device are revoked. */
-export type LoginEnd = 'has a new secret' | 'is disabled' | 'was removed';
+export type RevocationReason = 'has a new secret' | 'is disabled' | 'was removed';
 
 /** A revocation of the logins of a device. */
-export interface EndedLogin {
+export interface LoginRevocation {
   readonly name: string;
-  readonly reason: LoginEnd;
+  readonly reason: RevocationReason;
   /** Time of the revocation, by the clock of the record's owner. */
   readonly atMs: number;
   /**
@@ -54,9 +54,9 @@ export const holderContract = defineService('scalebus.device-holder', {
     >(),
     evict: call<Eviction, boolean>(),
     /** Revokes the logins of a device. Earlier releases send no `atMs`. */
-    revoke: call<Omit<EndedLogin, 'atMs'> & { readonly atMs?: number }>({ idempotent: true }),
+    revoke: call<Omit<LoginRevocation, 'atMs'> & { readonly atMs?: number }>({ idempotent: true }),
     // Returns the login revocations since a wall time.
-    endedSince: call<number, readonly EndedLogin[]>({ idempotent: true }),
+    endedSince: call<number, readonly LoginRevocation[]>({ idempotent: true }),
     removals: call<readonly string[], readonly Removal[]>({ idempotent: true }),
     activity: call<string, Activity>(),
     // Whether the node holds this device.
@@ -124,7 +124,7 @@ export class Holders {
   }
 
   /** Revokes the logins of a device on all nodes. Resolves with the nodes that have confirmed it. Never rejects. */
-  async revoke(name: string, reason: LoginEnd, overlap?: DeviceOverlap): Promise<readonly string[]> {
+  async revoke(name: string, reason: RevocationReason, overlap?: DeviceOverlap): Promise<readonly string[]> {
     const nodes = this.#nodesWith('revoke');
     const atMs = this.#node.parts.clock.wallMs();
     const responses = await Promise.allSettled(
@@ -196,7 +196,7 @@ export class Holders {
    * Fetches the revocations that a node knows. Resolves with `undefined` while the node is not known to run the
    * directory.
    */
-  async endedSince(node: string, sinceMs: number): Promise<readonly EndedLogin[] | undefined> {
+  async endedSince(node: string, sinceMs: number): Promise<readonly LoginRevocation[] | undefined> {
     const instance = this.#node.rpc.instances(holderContract.name).find((one) => one.node === node);
     if (instance === undefined) return undefined;
     return 'endedSince' in instance.service.methods ? this.#client.endedSince(sinceMs, { node }) : [];
@@ -210,14 +210,17 @@ export class Holders {
   }
 
   /** Queries each node that supports it for its records with these index keys. */
-  search(keys: readonly string[]): { readonly asked: readonly Promise<IndexResult>[]; readonly hasOldNodes: boolean } {
+  search(keys: readonly string[]): {
+    readonly responses: readonly Promise<IndexResult>[];
+    readonly hasOldNodes: boolean;
+  } {
     const nodes = this.#nodesWith('search');
     const requests = nodes.map((node) => this.#client.search(keys, { node, timeoutMs: 5 * responseTimeoutMs }));
-    return { asked: requests, hasOldNodes: nodes.length < this.#nodesWith('has').length };
+    return { responses: requests, hasOldNodes: nodes.length < this.#nodesWith('has').length };
   }
 
   /** Lists the nodes that support `lastVersion`. */
-  listVersioned(): readonly string[] {
+  listWithLastVersion(): readonly string[] {
     return this.#nodesWith('lastVersion');
   }
 

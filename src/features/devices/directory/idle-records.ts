@@ -31,20 +31,20 @@ export function serveIsolatedRecords(host: FeatureHost, start: () => Promise<unk
  * a running directory re-encrypts the secrets of devices. Without this, the node would see no secrets under the
  * previous key, and would wrongly report that this key can be removed.
  */
-export function convertIdleRecords(host: FeatureHost, devices: Pick<Devices, 'count'>): void {
+export function reencryptIdleRecords(host: FeatureHost, devices: Pick<Devices, 'count'>): void {
   const keys = dataKeysOf(host);
-  if (!keys.isNew || host.storage === undefined || !hasStoredRole(host.storage.state, roleName)) return;
+  if (!keys.isConversionPending || host.storage === undefined || !hasStoredRole(host.storage.state, roleName)) return;
   // The node asks each entry of `keys.holders` whether its secrets use the new key, and calls `convert` until they do.
   // This entry says no, and its `convert` starts the directory, which registers the real entry.
-  const holder: SecretHolder = {
+  const placeholder: SecretHolder = {
     isConverted: async () => false,
     convert: async () => {
       // Counting starts the directory, and resolves only when every part of the records has an owner node, which
       // re-encrypts it.
       await devices.count();
-      keys.holders.delete(holder);
+      keys.holders.delete(placeholder);
       return false;
     },
   };
-  keys.holders.add(holder);
+  keys.holders.add(placeholder);
 }

@@ -11,7 +11,7 @@ import type { HeldDevices } from './held-devices.js';
  * claims, the updates that tell a device's record where it is connected. A subscription group ensures that one newer
  * node handles each event.
  */
-export function followOldNodes({ bus, members, clock }: DirectoryContext, held: HeldDevices): BusSubscription {
+export function followOldNodes({ bus, members, clock }: DirectoryContext, localDevices: HeldDevices): BusSubscription {
   const onEvent = (event: BusEvent): void => {
     const { value, source: node, topic } = event;
     const epoch = members.get(node);
@@ -22,8 +22,18 @@ export function followOldNodes({ bus, members, clock }: DirectoryContext, held: 
     const claimFields = { node, epoch, isOld: true, clientId: readString('clientId') };
     if (topic.endsWith('/offline')) {
       // The last argument delays the claim briefly, in case the device reconnects.
-      held.release(name, { ...claimFields, state: 'offline', reason: readString('reason') }, true);
-    } else held.release(name, { ...claimFields, state: 'online', session: held.versions.next(clock.wallMs()) });
+      localDevices.sendClaimForAbsentDevice(
+        name,
+        { ...claimFields, state: 'offline', reason: readString('reason') },
+        true,
+      );
+    } else {
+      localDevices.sendClaimForAbsentDevice(name, {
+        ...claimFields,
+        state: 'online',
+        session: localDevices.versions.next(clock.wallMs()),
+      });
+    }
   };
   const patterns = ['online', 'offline'].map((state) => `/device/{product}/{device}/${state}`);
   return bus.subscribe(patterns, onEvent, {

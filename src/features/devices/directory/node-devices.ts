@@ -19,7 +19,7 @@ import { toNameLabel } from '../api/display-name.js';
 import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { createSecretCheck } from '../gateway/secret-filter.js';
-import type { Proof } from '../machine/secret-notes.js';
+import type { VerifiedSecret } from '../machine/secret-notes.js';
 import { checkSettings } from '../models/check-settings.js';
 import { rotateDevice, rotateProduct } from '../provisioning/rotations.js';
 import type {
@@ -96,7 +96,7 @@ export interface DesiredStateParts {
 }
 
 /** For this long after a device has connected, a backup may still have values from its previous node. */
-const recentMs = 60_000;
+const recentConnectionMs = 60_000;
 
 /**
  * Implements `node.devices`: the devices of the whole cluster, as seen from one node. It also assembles the parts of
@@ -148,24 +148,35 @@ export class NodeDevices implements Devices {
       isKnown: async (name) =>
         (await this.#readRecord(name)).entry !== undefined || (await this.#readActivity(name)).values.length > 0,
     });
-    this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.held);
-    this.#owner.onDrop = (name, why) => this.host.held.reportDrop(name, why);
-    this.#owner.onOrphan = (name, claim) => this.host.held.adopt(name, claim);
-    const { outbox } = this.host.held;
+    this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.localDevices);
+    this.#owner.onDrop = (name, why) => this.host.localDevices.reportDrop(name, why);
+    this.#owner.onOrphan = (name, claim) => this.host.localDevices.adopt(name, claim);
+    const { outbox } = this.host.localDevices;
     const { node, durable, wire } = deps;
     if (durable !== undefined) {
-      const held = new HeldValues(context, this.#owner, new SavedValues(context, durable.store, wire), durable.log);
+      const backedUpValues = new HeldValues(
+        context,
+        this.#owner,
+        new SavedValues(context, durable.store, wire),
+        durable.log,
+      );
       outbox.backups = new ValueBackups(
         context,
         { rpc: node.rpc, durablePublisher: durable.publisher, degraded: degradedNodesOf(node) },
-        held,
+        backedUpValues,
         outbox,
       );
     }
     this.index = this.#owner.index;
-    this.secrets = new SecretChanges({ ...deps, context, owners: this.#owner, held: this.host.held, register });
+    this.secrets = new SecretChanges({
+      ...deps,
+      context,
+      owners: this.#owner,
+      localDevices: this.host.localDevices,
+      register,
+    });
     this.#search = new DeviceSearch(context, deps);
-    this.#oldNodeSubscription = followOldNodes(context, this.host.held);
+    this.#oldNodeSubscription = followOldNodes(context, this.host.localDevices);
   }
 
   /** The records that this node owns. */
@@ -175,8 +186,8 @@ export class NodeDevices implements Devices {
 
   async get(device: DeviceName): Promise<DeviceInfo> {
     const name = toName(device);
-    const { record, wanted, refused } = await this.#owner.call(name, 'get', { withWanted: true });
-    return toInfo(name, record, wanted ?? undefined, refused);
+    const { record, wanted: desired, refused } = await this.#owner.call(name, 'get', { withWanted: true });
+    return toInfo(name, record, desired ?? undefined, refused);
   }
 
   async want(target: string, values: WantedValues['values'], options: WantOptions = {}): Promise<WantedValues> {
@@ -197,9 +208,9 @@ export class NodeDevices implements Devices {
    * device must not be told that there is none.
    */
   async readDesiredForDevice(device: DeviceName): Promise<Pick<DeviceWanted, 'version' | 'values'>> {
-    const { wanted } = await this.#owner.call(toName(device), 'get', { withWanted: true });
-    if (wanted === undefined && this.desiredLoader.isOpen) throw desiredUnavailableError();
-    return { version: wanted?.version ?? 0, values: wanted?.values ?? {} };
+    const { wanted: desired } = await this.#owner.call(toName(device), 'get', { withWanted: true });
+    if (desired === undefined && this.desiredLoader.isOpen) throw desiredUnavailableError();
+    return { version: desired?.version ?? 0, values: desired?.values ?? {} };
   }
 
   /**
@@ -207,13 +218,13 @@ export class NodeDevices implements Devices {
    * started without its earlier records, so the entry may exist elsewhere. `isWantedUnknown`: it has not loaded the
    * desired values yet.
    */
-  async getWithDoubts(name: string): Promise<DeviceInfo & { mayLackEntry: boolean; isWantedUnknown: boolean }> {
-    const { record, wanted, isPartial } = await this.#owner.call(name, 'get', { withWanted: true });
+  async getWithUncertainty(name: string): Promise<DeviceInfo & { mayLackEntry: boolean; isWantedUnknown: boolean }> {
+    const { record, wanted: desired, isPartial } = await this.#owner.call(name, 'get', { withWanted: true });
     const mayLackEntry = isPartial && record.entry === undefined && record.entryRevision === undefined;
     // An owner of an earlier release will never report desired state, so it does not count as unknown.
-    const isWantedUnknown = wanted === undefined && this.#deps.holders.listWithoutDesiredState().length === 0;
+    const isWantedUnknown = desired === undefined && this.#deps.holders.listWithoutDesiredState().length === 0;
     return {
-      ...toInfo(name, record, wanted ?? undefined),
+      ...toInfo(name, record, desired ?? undefined),
       mayLackEntry,
       isWantedUnknown,
     };
@@ -311,14 +322,14 @@ export class NodeDevices implements Devices {
     id: string,
     options?: { readonly signal?: AbortSignal },
   ): Promise<DeviceCommandResult> {
-    return outcomeToResult(await this.#commands.awaitEnd(toName(device), id, options?.signal));
+    return outcomeToResult(await this.#commands.awaitQueuedOutcome(toName(device), id, options?.signal));
   }
 
   async cancel(device: DeviceName, id: string): Promise<boolean> {
     const name = toName(device);
     if (typeof id !== 'string') throw optionError('id', 'give the id of a kept command', id);
     await this.#owner.call(name, 'cancel', id);
-    const outcome = await this.#commands.awaitEnd(name, id, undefined);
+    const outcome = await this.#commands.awaitQueuedOutcome(name, id, undefined);
     return outcome.status === 'failed' && outcome.reason === 'cancelled';
   }
 
@@ -337,8 +348,10 @@ export class NodeDevices implements Devices {
       properties: Object.fromEntries(values.map(([name, , value]) => [name, value])),
       timesMs: Object.fromEntries(values.map(([name, timeMs]) => [name, timeMs])),
       orders: values.flatMap(({ 0: name, 4: order }) => (order === undefined ? [] : [[name, order] as const])),
-      replaced: values.flatMap(({ 5: old }) =>
-        old?.[4] === undefined ? [] : [[old[0], old[1], old[2], old[4]] as const],
+      replaced: values.flatMap(({ 5: replacedValue }) =>
+        replacedValue?.[4] === undefined
+          ? []
+          : [[replacedValue[0], replacedValue[1], replacedValue[2], replacedValue[4]] as const],
       ),
     };
   }
@@ -409,15 +422,15 @@ export class NodeDevices implements Devices {
 
   /** Starts to track the device states that an edge reports. */
   openEdge(edge: DeviceEdge): EdgeDevices {
-    return new EdgeDevices(this.#context, this.host.held, edge);
+    return new EdgeDevices(this.#context, this.host.localDevices, edge);
   }
 
   /** Triggers reconciliation, because records and events may have been lost, or a partition may have healed. */
   onMembersChanged(): void {
     this.#owner.onMembersChanged();
     this.desiredLoader.onMembersChanged();
-    this.host.held.onMembersChanged();
-    this.host.held.outbox.backups?.onMembersChanged();
+    this.host.localDevices.onMembersChanged();
+    this.host.localDevices.outbox.backups?.onMembersChanged();
     for (const watch of this.#watches) watch.compareSoon();
   }
 
@@ -425,7 +438,7 @@ export class NodeDevices implements Devices {
     this.#oldNodeSubscription.stop();
     this.host.overlaps.stop();
     this.desiredLoader.stop();
-    const { held } = this.host;
+    const { localDevices: held } = this.host;
     const { backups } = held.outbox;
     await Promise.all([held.stop(), backups?.held.storeAll()]);
     backups?.stop();
@@ -474,8 +487,8 @@ export class NodeDevices implements Devices {
     device: DeviceRef,
     secretName: string,
     secret: string,
-  ): Promise<{ verdict: DeviceVerdict; proof: Proof | undefined }> {
-    let proof: Proof | undefined;
+  ): Promise<{ verdict: DeviceVerdict; proof: VerifiedSecret | undefined }> {
+    let proof: VerifiedSecret | undefined;
     const verdict = await this.host.login(device, (secrets) => this.#isSameSecret(secrets[secretName], secret), {
       secretName,
       onProof: (found) => void (proof = found),
@@ -508,7 +521,7 @@ export class NodeDevices implements Devices {
    */
   async #readActivity(name: string): Promise<Activity> {
     const { holders, wire } = this.#deps;
-    const { outbox } = this.host.held;
+    const { outbox } = this.host.localDevices;
     const record = await this.#readRecord(name);
     const { claim } = record;
     const backupActivity = this.#holderHasAllValues(claim) ? undefined : outbox.backups?.findActivity(name, record);
@@ -535,13 +548,13 @@ export class NodeDevices implements Devices {
     if (claim?.session === undefined || members.get(claim.node) !== claim.epoch) return false;
     // Use the session, which is the connection time in microseconds, because `sinceMs` does not change when a device
     // moves.
-    return clock.wallMs() - claim.session / 1000 >= recentMs;
+    return clock.wallMs() - claim.session / 1000 >= recentConnectionMs;
   }
 }
 
 function toAdmission(
   name: string,
-  proof: Proof | undefined,
+  proof: VerifiedSecret | undefined,
   secret: string,
 ): Admission & { readonly kind: 'admitted' } {
   const allows = (device: DeviceRef): boolean => refToName(device) === name;

@@ -3,7 +3,7 @@ import type { PlacedRole, ValuePlace } from '../../../state/placement/api.js';
 import type { DeviceWanted } from '../api.js';
 import { type StateEvent, toStateEvent } from './device-info.js';
 import { nameToRef, stateTopic } from './device-name.js';
-import { type DeviceRecord, type DirectoryWire, readHead, type RecordHead } from './device-record.js';
+import { type DeviceRecord, type DirectoryWire, readHeader, type RecordHeader } from './device-record.js';
 import { announce, type DirectoryContext } from './directory-context.js';
 import { bytesPerDevice } from './directory-budget.js';
 import { SortedNames } from './lists/sorted-names.js';
@@ -21,7 +21,7 @@ export interface RecordUpdate {
 /**
  * Keeps the desired state in the records up to date, that is, how far each device has reached the values set for it.
  */
-export interface RecordReviewer {
+export interface DesiredStateUpdater {
   /** Called for each record that is about to be written. Returns it with its current desired state. */
   revise(name: string, record: DeviceRecord): DeviceRecord;
   /** Returns the current desired state, and whether the record already has it. Has no side effects. */
@@ -38,7 +38,7 @@ export interface RecordReviewer {
 /**
  * Number of record headers whose scan costs 1 in the directory's CPU budget, which is the work on one typical device.
  */
-const headsPerDevice = 100;
+const headersPerCostUnit = 100;
 /**
  * Size up to which reading a record has no extra cost. Most of a typical record is its latest values and log, which
  * stay encoded when it is read.
@@ -58,7 +58,7 @@ export class OwnedRecords {
   /** Called before each change is written, so also for one that then fails. */
   onWrite: (update: RecordUpdate) => void = () => undefined;
   /** Set only if the cluster has desired values. */
-  reviewer: RecordReviewer | undefined;
+  reviewer: DesiredStateUpdater | undefined;
   readonly #context: DirectoryContext;
   readonly #usage: Usage;
 
@@ -119,12 +119,12 @@ export class OwnedRecords {
   }
 
   /** Visits the record headers of a slot, over several turns of the event loop if there are many. */
-  async walk(slot: number, visit: (name: string, head: RecordHead) => void): Promise<void> {
+  async walk(slot: number, visit: (name: string, head: RecordHeader) => void): Promise<void> {
     let visited = 0;
     const needsPause = (name: string, { block, start }: ValuePlace): boolean => {
-      visit(name, readHead(block, start));
+      visit(name, readHeader(block, start));
       visited += 1;
-      return visited % headsPerDevice === 0;
+      return visited % headersPerCostUnit === 0;
     };
     for (const _ of this.role.records(slot, needsPause)) await this.#context.throttle.awaitTurn(1);
   }
@@ -146,7 +146,7 @@ export class OwnedRecords {
     await writing;
     await context.throttle.awaitTurn(updates.length / 2);
     for (const { name, before, after } of revised) {
-      if (!isChanged(before, after) && !hasDesiredStateChanged(before, after)) continue;
+      if (!needsStateEvent(before, after) && !hasDesiredStateChanged(before, after)) continue;
       context.count('changed');
       this.#announceState(toStateEvent(name, after));
     }
@@ -211,6 +211,6 @@ function hasDesiredStateChanged({ sync: one }: DeviceRecord, { sync: other }: De
  * know the node, because the record can be lost together with that node. No owner would then report the device as
  * offline, so each watcher does it itself.
  */
-function isChanged({ claim: one, entry }: DeviceRecord, { claim: other, entry: next }: DeviceRecord): boolean {
+function needsStateEvent({ claim: one, entry }: DeviceRecord, { claim: other, entry: next }: DeviceRecord): boolean {
   return entry !== next || one?.state !== other?.state || one?.node !== other?.node || one?.epoch !== other?.epoch;
 }

@@ -33,11 +33,11 @@ export class OwnedSecrets implements SecretHolder {
   /** Converts a decrypted entry to its stored form. */
   seal(name: string, entry: DeviceEntry): DeviceEntry {
     if (entry.secrets === undefined) return entry;
-    const key = this.#keys.choice?.keyToWrite();
+    const keyId = this.#keys.keyChoice?.keyToWrite();
     // `keyToWrite` gives the key that the cluster has agreed on, or none while some member could not decrypt it. If
     // that is not this node's newest key (`ids[0]`), the slot will need re-encryption later.
-    if (key !== this.#keys.ids[0]) this.onLoaded(this.#records.role.slotOf(name));
-    if (key !== undefined) return sealEntry(this.#keys, key, name, entry);
+    if (keyId !== this.#keys.ids[0]) this.onLoaded(this.#records.role.slotOf(name));
+    if (keyId !== undefined) return sealEntry(this.#keys, keyId, name, entry);
     this.#context.onPlainSecret();
     // Without a key, the secrets stay plain. Those of a tenant get a prefix on their names, so that a node of an
     // earlier release, which knows no tenants, does not accept them for logins.
@@ -65,13 +65,13 @@ export class OwnedSecrets implements SecretHolder {
     this.#converted.delete(slot);
   }
 
-  async isConverted(key: string): Promise<boolean> {
+  async isConverted(keyId: string): Promise<boolean> {
     for (const slot of this.#listUnconvertedSlots()) {
       // Mark the slot before the scan, so that a change during the scan clears the mark.
       this.#converted.add(slot);
       let isDone = false;
       try {
-        isDone = (await this.#findUnconverted(slot, key)).length === 0;
+        isDone = (await this.#findUnconverted(slot, keyId)).length === 0;
       } finally {
         if (!isDone) this.#converted.delete(slot);
       }
@@ -84,16 +84,16 @@ export class OwnedSecrets implements SecretHolder {
   }
 
   /** Re-encrypts the records that need it, and returns whether any was written. */
-  async convert(key: string): Promise<boolean> {
+  async convert(keyId: string): Promise<boolean> {
     let hasWritten = false;
     // An unreadable record must not prevent the others from being encrypted.
     const errors: unknown[] = [];
     await forEachConcurrently(this.#listUnconvertedSlots(), 32, async (slot) => {
-      const names = await this.#findUnconverted(slot, key);
+      const names = await this.#findUnconverted(slot, keyId);
       while (names.length > 0) {
         const batch = names.splice(-recordsPerWrite);
         await this.#context.throttle.awaitTurn(batch.length);
-        const changes = batch.flatMap((name) => this.#toChange(name, key, errors));
+        const changes = batch.flatMap((name) => this.#reencrypt(name, keyId, errors));
         if (changes.length === 0) continue;
         hasWritten = true;
         await this.#records.role.writeSlot(slot, changes);
@@ -107,11 +107,11 @@ export class OwnedSecrets implements SecretHolder {
     return [...this.#records.role.owned()].filter((slot) => !this.#converted.has(slot));
   }
 
-  async #findUnconverted(slot: number, key: string): Promise<string[]> {
+  async #findUnconverted(slot: number, keyId: string): Promise<string[]> {
     const names: string[] = [];
     await this.#context.throttle.awaitTurn(0.5);
     await this.#records.walk(slot, (name, { hasEntry }) => {
-      if (hasEntry && !isSealedWith(key, this.#records.read(name).entry)) names.push(name);
+      if (hasEntry && !isSealedWith(keyId, this.#records.read(name).entry)) names.push(name);
     });
     return names;
   }
@@ -120,7 +120,7 @@ export class OwnedSecrets implements SecretHolder {
    * Re-encrypts one record. Its revisions do not change, so watchers get no event, and a real change on the other side
    * of a partition wins the merge.
    */
-  #toChange(name: string, key: string, errors: unknown[]): { key: string; value: Uint8Array }[] {
+  #reencrypt(name: string, key: string, errors: unknown[]): { key: string; value: Uint8Array }[] {
     const record = this.#records.read(name);
     if (record.entry === undefined) return [];
     try {

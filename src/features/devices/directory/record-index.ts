@@ -99,18 +99,18 @@ export class RecordIndex {
   #check(key: string, name: string): readonly IndexHit[] {
     if (!this.#records.role.owns(name)) return [];
     const record = this.#records.read(name);
-    const isEntered = this.#keysOf(name, record).get(key);
-    return isEntered === undefined ? [] : [{ key, name, isEntered, revision: record.revision }];
+    const isFromEntry = this.#keysOf(name, record).get(key);
+    return isFromEntry === undefined ? [] : [{ key, name, isEntered: isFromEntry, revision: record.revision }];
   }
 
   async #ensureScanned(slot: number): Promise<void> {
-    const walk = this.#scans.get(slot) ?? this.#addAll(slot);
-    this.#scans.set(slot, walk);
+    const scan = this.#scans.get(slot) ?? this.#addAll(slot);
+    this.#scans.set(slot, scan);
     try {
-      await walk;
-      if (this.#scans.get(slot) === walk) this.#scannedSlots.add(slot);
+      await scan;
+      if (this.#scans.get(slot) === scan) this.#scannedSlots.add(slot);
     } catch (error) {
-      if (this.#scans.get(slot) === walk) this.#scans.delete(slot);
+      if (this.#scans.get(slot) === scan) this.#scans.delete(slot);
       throw error;
     }
   }
@@ -134,9 +134,9 @@ export class RecordIndex {
   }
 
   /** Returns each key of a record, and whether it comes from the entry. */
-  #keysOf(name: string, { entry, claim }: DeviceRecord): ReadonlyMap<string, boolean> {
+  #keysOf(name: string, { entry, claim: lastConnection }: DeviceRecord): ReadonlyMap<string, boolean> {
     const keys = new Map<string, boolean>();
-    const parent = entry?.parent ?? claim?.via;
+    const parent = entry?.parent ?? lastConnection?.via;
     if (parent !== undefined) keys.set(childKey(parent, nameToRef(name).id), entry?.parent !== undefined);
     if (entry?.secrets === undefined || !secretNamesOf(entry.secrets).includes(tokenSecret)) return keys;
     try {

@@ -2,7 +2,7 @@ import { cautiousMs } from '../../../base/time/cautious-time.js';
 import { forgetMs } from '../../../cluster/access/leftover-devices.js';
 import { type Claim, toNodeLostClaim } from '../machine/presence.js';
 import { addLine } from './activity.js';
-import { hashHolder, readHead, type RecordHead } from './device-record.js';
+import { hashHolder, readHeader, type RecordHeader } from './device-record.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { OwnedRecords, RecordUpdate } from './owned-records.js';
 import { devicesPerTurn, forEachConcurrently } from './directory-budget.js';
@@ -53,7 +53,7 @@ export class RecordSweeper {
   readonly #sweepLoop: Rounds;
   readonly #loadedAt = new Map<number, number>();
   /** The hash of each current member, as it appears in the headers of records. */
-  #live: ReadonlySet<number> = new Set();
+  #memberHashes: ReadonlySet<number> = new Set();
   /** When a member was last lost. */
   #lostAt = -Infinity;
   /**
@@ -71,16 +71,19 @@ export class RecordSweeper {
 
   onMembersChanged(): void {
     const { members, clock } = this.#context;
-    const live = new Set(Array.from(members, ([node, epoch]) => hashHolder(node, epoch)));
+    const memberHashes = new Set(Array.from(members, ([node, epoch]) => hashHolder(node, epoch)));
     // If members join and none was lost recently, a partition may have healed. Its records can name nodes that this
     // node does not know as members yet, so pause marking devices as offline.
-    if ([...this.#live].some((holder) => !live.has(holder))) this.#lostAt = clock.now();
-    else if (live.size > this.#live.size && clock.now() > Math.max(this.#lostAt, this.#pausedUntil) + mergeGraceMs) {
+    if ([...this.#memberHashes].some((holder) => !memberHashes.has(holder))) this.#lostAt = clock.now();
+    else if (
+      memberHashes.size > this.#memberHashes.size &&
+      clock.now() > Math.max(this.#lostAt, this.#pausedUntil) + mergeGraceMs
+    ) {
       this.#pausedUntil = clock.now() + mergeGraceMs;
     }
     // If a member is lost during the pause, its devices really are offline, so end the pause.
     if (this.#lostAt >= this.#pausedUntil - mergeGraceMs) this.#pausedUntil = -Infinity;
-    this.#live = live;
+    this.#memberHashes = memberHashes;
     this.restart();
   }
 
@@ -110,8 +113,8 @@ export class RecordSweeper {
     // `cautiousMs` is the wall time minus the uncertainty of the clock.
     const unusedBeforeS = cautiousMs(clock) / 1000 - forgetS;
     await this.#records.walk(slot, (name, head) => {
-      if (head.hasKept) this.#handlers.onQueuedCommands(name);
-      if (head.holder !== 0 && !this.#live.has(head.holder)) lost.push(name);
+      if (head.hasQueuedCommands) this.#handlers.onQueuedCommands(name);
+      if (head.holderHash !== 0 && !this.#memberHashes.has(head.holderHash)) lost.push(name);
       else if (isUnused(head, unusedBeforeS)) unused.push(name);
     });
     if (lost.length > 0 && clock.now() < Math.max(this.#pausedUntil, (this.#loadedAt.get(slot) ?? 0) + claimGraceMs)) {
@@ -150,13 +153,16 @@ export class RecordSweeper {
   #forget(name: string, unusedBeforeS: number): void {
     const { role } = this.#records;
     const bytes = role.read(name);
-    if (bytes === undefined || !isUnused(readHead(bytes), unusedBeforeS)) return;
+    if (bytes === undefined || !isUnused(readHeader(bytes), unusedBeforeS)) return;
     this.#context.count('forgotten');
     this.#records.names.forget(role.slotOf(name));
     role.write(name, undefined).catch((error: unknown) => reportRetry(this.#context, error));
   }
 }
 
-function isUnused({ holder, hasEntry, hasKept, changedS }: RecordHead, unusedBeforeS: number): boolean {
+function isUnused(
+  { holderHash: holder, hasEntry, hasQueuedCommands: hasKept, changedS }: RecordHeader,
+  unusedBeforeS: number,
+): boolean {
   return holder === 0 && !hasEntry && !hasKept && changedS < unusedBeforeS;
 }

@@ -8,7 +8,7 @@
  * - `\0password: ciphertext` is an encrypted one.
  * - `\0password: unsealed:value` is a plain secret that is hidden from older nodes, which look only for `password`.
  */
-import { type DataKeys, keyOfSealed } from '../../../host/data-keys.js';
+import { type DataKeys, keyIdOfSealed } from '../../../host/data-keys.js';
 import type { DeviceEntry } from '../api.js';
 import { isNoteName } from '../machine/secret-notes.js';
 
@@ -38,7 +38,7 @@ export function openEntry(keys: DataKeys, device: string, entry: DeviceEntry): D
       name.slice(1),
       value.startsWith(plainPrefix)
         ? value.slice(plainPrefix.length)
-        : keys.open(value, placeOf(device, name.slice(1))),
+        : keys.open(value, encryptionContextOf(device, name.slice(1))),
     ]);
   // If a secret has both a plain and an encrypted value, the plain one is newer: an older node has written it.
   return { ...entry, secrets: Object.fromEntries([...opened, ...plain]) };
@@ -49,7 +49,7 @@ export function sealEntry(keys: DataKeys, key: string, device: string, entry: De
   if (entry.secrets === undefined) return entry;
   const sealed = Object.entries(entry.secrets).map(([name, value]) => [
     sealedMark + name,
-    keys.seal(key, value, placeOf(device, name)),
+    keys.seal(key, value, encryptionContextOf(device, name)),
   ]);
   return { ...entry, secrets: Object.fromEntries(sealed) };
 }
@@ -86,11 +86,11 @@ export function hasPlainSecret({ secrets = {} }: DeviceEntry): boolean {
 /** Checks whether every secret of a stored entry is encrypted with this key. */
 export function isSealedWith(key: string, entry: DeviceEntry | undefined): boolean {
   return Object.entries(entry?.secrets ?? {}).every(
-    ([name, value]) => name.startsWith(sealedMark) && keyOfSealed(value) === key,
+    ([name, value]) => name.startsWith(sealedMark) && keyIdOfSealed(value) === key,
   );
 }
 
 /** The context to which an encrypted secret is bound, so that it cannot be decrypted under another device or name. */
-function placeOf(device: string, name: string): string {
+function encryptionContextOf(device: string, name: string): string {
   return `secret ${JSON.stringify(name)} of device ${device}`;
 }

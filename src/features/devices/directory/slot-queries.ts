@@ -5,7 +5,7 @@ import type { DeviceInfo, DeviceState } from '../api.js';
 import { type DesiredStateLoader, desiredUnavailableError } from '../desired/desired-state-loader.js';
 import { matches, matchesName, type ScopedQuery, type StateEvent, toInfo, toStateEvent } from './device-info.js';
 import type { CountFilter } from './device-lists.js';
-import { type DeviceRecord, readHead } from './device-record.js';
+import { type DeviceRecord, readHeader } from './device-record.js';
 import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.js';
 import type { OwnedRecords } from './owned-records.js';
 import type { RecentRefusals } from './recent-refusals.js';
@@ -15,27 +15,27 @@ import { RecordSieve } from './lists/record-sieve.js';
 /** A scan pays 2 units of the CPU budget for this many names. */
 const namesPerStep = 64;
 /** Maximum number of names that one query over all slots scans, so that it responds within its deadline. */
-const visitedMax = 100_000;
+const scannedNamesMax = 100_000;
 /** Maximum number of candidates that `listOwned` requests from one pass over the slots. */
-const foundMax = 4096;
+const candidatesMax = 4096;
 
 /**
  * This node's share of `devices.list`, `count` and `watch`. Device records are divided into slots, and each query runs
  * over one slot that this node owns, or over all of them. The calling node merges the responses.
  *
- * A `RecordSieve` rules out most records without decoding them. The work is charged to a CPU budget (`#throttle`), in
+ * A `RecordSieve` rules out most records without decoding them. The work is charged to a CPU budget (`#cpuBudget`), in
  * units of one typical device, so that a large query does not block the event loop.
  */
 export class SlotQueries {
   readonly #records: OwnedRecords;
-  readonly #throttle: TurnBudget;
+  readonly #cpuBudget: TurnBudget;
   /**
    * Shows whether this node has read the desired values yet. A query with `wanted` filters by how far a device has
    * reached them, and needs that.
    */
   readonly #desiredLoader: DesiredStateLoader;
   readonly #refusals: RecentRefusals;
-  /** Running total of scanned names, used to enforce `visitedMax`. */
+  /** Running total of scanned names, used to enforce `scannedNamesMax`. */
   #scanned = 0;
 
   constructor(
@@ -47,7 +47,7 @@ export class SlotQueries {
     this.#refusals = refusals;
     this.#desiredLoader = desiredLoader;
     this.#records = records;
-    this.#throttle = throttle;
+    this.#cpuBudget = throttle;
   }
 
   /**
@@ -65,11 +65,11 @@ export class SlotQueries {
    * the same sum. Otherwise returns the devices that they assign to the node, each with its version hash.
    */
   async compare(slot: number, { holder, digest }: OwnerCalls['compare'][0]): Promise<OwnerCalls['compare'][1]> {
-    const held: [string, number][] = [];
+    const devicesOfHolder: [string, number][] = [];
     await this.#records.walk(slot, (name, head) => {
-      if (head.holder === holder) held.push([name, head.version]);
+      if (head.holderHash === holder) devicesOfHolder.push([name, head.claimVersionHash]);
     });
-    return held.reduce((sum, [, version]) => sum + version, 0) === digest ? undefined : held;
+    return devicesOfHolder.reduce((sum, [, version]) => sum + version, 0) === digest ? undefined : devicesOfHolder;
   }
 
   async list(slot: number, { query, after, limit }: OwnerCalls['list'][0]): Promise<readonly DeviceInfo[]> {
@@ -91,7 +91,7 @@ export class SlotQueries {
     if (query.registeredOf !== undefined) {
       await this.#scan(slot, (name) => {
         const bytes = findTenant(name) === query.registeredOf ? this.#records.role.read(name) : undefined;
-        if (bytes !== undefined && readHead(bytes).hasEntry) counts.unknown += 1;
+        if (bytes !== undefined && readHeader(bytes).hasEntry) counts.unknown += 1;
       });
       return counts;
     }
@@ -102,7 +102,7 @@ export class SlotQueries {
       return counts;
     }
     await this.#scan(slot, (name, bytes) => {
-      const state = readHead(bytes).state ?? this.#records.wire.readRecord(bytes).claim?.state;
+      const state = readHeader(bytes).state ?? this.#records.wire.readRecord(bytes).claim?.state;
       if (state !== undefined && matchesName(query, name)) counts[state] += 1;
     });
     return counts;
@@ -118,22 +118,22 @@ export class SlotQueries {
       const items = await this.#listRefused(slots, { query, after, limit });
       return { slots, items, next: items[limit - 1]?.device };
     }
-    const search = new NameSearch(this.#records, this.#throttle, new RecordSieve(query), this.#servedSlots());
+    const search = new NameSearch(this.#records, this.#cpuBudget, new RecordSieve(query), this.#servedSlots());
     const items: DeviceInfo[] = [];
     let visited = 0;
     // Take the smallest candidate names, and check each against its decoded record. If too many fail to fill the page,
     // search again for four times as many.
-    for (let start = after, count = limit; ; count = Math.min(4 * count, foundMax)) {
+    for (let start = after, count = limit; ; count = Math.min(4 * count, candidatesMax)) {
       const found = await search.findFirst(start, count);
       for (const name of found.items) {
-        await this.#throttle.awaitTurn(this.#records.weigh(name) + (reviewer === undefined ? 1 / 16 : 0.5));
+        await this.#cpuBudget.awaitTurn(this.#records.weigh(name) + (reviewer === undefined ? 1 / 16 : 0.5));
         const info = role.owns(name) ? this.#findInfo(query, name) : search.excludeSlot(role.slotOf(name));
         if (info !== undefined && items.push(info) === limit) return { slots: search.slots, items, next: name };
       }
       if (found.next === undefined) return { slots: search.slots, items };
       visited += count;
       start = found.next;
-      if (visited >= visitedMax) return { slots: search.slots, items, next: start };
+      if (visited >= scannedNamesMax) return { slots: search.slots, items, next: start };
     }
   }
 
@@ -145,7 +145,7 @@ export class SlotQueries {
     const slots: number[] = [];
     const counts: [number, Record<DeviceState, number>][] = [];
     const sieve = new RecordSieve(query);
-    const endAt = this.#scanned + visitedMax;
+    const endAt = this.#scanned + scannedNamesMax;
     for (const slot of this.#servedSlots()) {
       if (this.#scanned >= endAt) break;
       const slotCounts = await this.count(slot, query, sieve);
@@ -181,12 +181,12 @@ export class SlotQueries {
     const { state: _state, ...filter } = query;
     const requestedSlots = new Set(slots);
     const names = this.#refusals.listNames();
-    await this.#throttle.awaitTurn(names.length / namesPerStep);
+    await this.#cpuBudget.awaitTurn(names.length / namesPerStep);
     const infos: DeviceInfo[] = [];
     for (const name of names
       .filter((one) => one > after && requestedSlots.has(this.#records.role.slotOf(one)))
       .toSorted()) {
-      await this.#throttle.awaitTurn(0.5 + this.#records.weigh(name));
+      await this.#cpuBudget.awaitTurn(0.5 + this.#records.weigh(name));
       if (!this.#records.role.owns(name)) continue;
       const record = this.#records.read(name);
       if (this.#findState(filter, name, record) !== undefined && infos.push(this.#toInfo(name, record)) === limit) {
@@ -235,7 +235,7 @@ export class SlotQueries {
   async #scan(slot: number, visit: (name: string, bytes: Uint8Array) => void): Promise<void> {
     let visited = 0;
     for (const [name, bytes] of this.#records.role.records(slot)) {
-      if (visited % namesPerStep === 0) await this.#throttle.awaitTurn(2);
+      if (visited % namesPerStep === 0) await this.#cpuBudget.awaitTurn(2);
       visited += 1;
       this.#scanned += 1;
       visit(name, bytes);
@@ -259,15 +259,15 @@ export class SlotQueries {
       return sieve.shouldYield;
     };
     // Wait for the CPU budget first, because the queries for many small slots arrive together.
-    await this.#throttle.awaitTurn(0.25 + sieve.takeWork());
-    for (const _ of this.#records.role.records(slot, visit)) await this.#throttle.awaitTurn(sieve.takeWork());
-    await this.#throttle.awaitTurn(sieve.takeWork() + names.length / namesPerStep);
+    await this.#cpuBudget.awaitTurn(0.25 + sieve.takeWork());
+    for (const _ of this.#records.role.records(slot, visit)) await this.#cpuBudget.awaitTurn(sieve.takeWork());
+    await this.#cpuBudget.awaitTurn(sieve.takeWork() + names.length / namesPerStep);
     for (const [index, name] of names.toSorted().entries()) {
       // Charge the CPU budget once for every eight records.
-      if (index % 8 === 4) await this.#throttle.awaitTurn(4);
+      if (index % 8 === 4) await this.#cpuBudget.awaitTurn(4);
       const weight = this.#records.weigh(name);
       // Computing the desired state of the previous device may have used up this turn's budget.
-      if (weight > 0 || this.#records.reviewer !== undefined) await this.#throttle.awaitTurn(weight);
+      if (weight > 0 || this.#records.reviewer !== undefined) await this.#cpuBudget.awaitTurn(weight);
       const record = this.#records.read(name);
       if (record.entry === undefined && record.claim === undefined) continue;
       const state = this.#findState(query, name, record);

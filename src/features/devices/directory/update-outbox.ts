@@ -80,7 +80,7 @@ export interface OutboxHandlers {
    * Values are ordered by the number of their connection. This is called when the record has values with a higher
    * number than the device's current connection, whose number must then be raised.
    */
-  onOvertaken(eviction: Eviction): void;
+  raiseConnectionNumber(eviction: Eviction): void;
   /** Returns the `since` for a new entry of the device. */
   findSince(name: string): number;
   reportDrop(name: string, why: string): void;
@@ -136,7 +136,7 @@ export class UpdateOutbox {
       this.#sendWithSlot(name, capacity),
     );
     this.#deferred = new DeferredSlots(context.clock, {
-      mayWait: () => this.backups?.hasBackup === true,
+      hasBackup: () => this.backups?.hasBackup === true,
       send: (name) => this.#send(name),
     });
   }
@@ -164,7 +164,7 @@ export class UpdateOutbox {
   }
 
   /** Queues values that are ordered only by their timestamp. */
-  report(name: string, timeMs: number, properties: ValidatedReport['properties'], isPartial = false): void {
+  addValues(name: string, timeMs: number, properties: ValidatedReport['properties'], isPartial = false): void {
     this.addReport(name, { timeMs, properties, isPartial, order: undefined });
   }
 
@@ -191,7 +191,7 @@ export class UpdateOutbox {
    * Like `addReport`, for a report that may still be refused. Readers see its values meanwhile. The returned function
    * MUST be called with the outcome.
    */
-  offer(name: string, report: ValidatedReport): (isAccepted: boolean) => void {
+  addTentativeReport(name: string, report: ValidatedReport): (isAccepted: boolean) => void {
     const unsent = this.#getOrCreateEntry(name, unsentMax);
     if (unsent !== undefined) (unsent.pending ??= new Set()).add(report);
     return (isAccepted) => {
@@ -237,7 +237,7 @@ export class UpdateOutbox {
       this.#awaitingActivityWrite.delete(name);
       this.#deferred.add(slot, name);
     }
-    return backups?.cover(name, lingers);
+    return backups?.replicate(name, lingers);
   }
 
   /** Sends the deferred values of a device that has moved, because readers now query another node. */
@@ -291,7 +291,7 @@ export class UpdateOutbox {
     const unsent = this.#unsent.get(name);
     if (unsent === undefined) return undefined;
     const { claim, since } = unsent;
-    return { name, claim, since, activity: { values: withPending(unsent), log: noActivity.log } };
+    return { name, claim, since, activity: { values: valuesWithTentative(unsent), log: noActivity.log } };
   }
 
   /** Returns all unstored values. A claim is included only if the device may not have a record yet. */
@@ -307,7 +307,7 @@ export class UpdateOutbox {
 
   activityOf(name: string): Activity {
     const unsent = this.#unsent.get(name);
-    return unsent === undefined ? noActivity : { values: withPending(unsent), log: unsent.log };
+    return unsent === undefined ? noActivity : { values: valuesWithTentative(unsent), log: unsent.log };
   }
 
   /** Flushes the outbox, for a limited time. The owners detect the remaining state changes once this node has left. */
@@ -403,7 +403,9 @@ export class UpdateOutbox {
         // An eviction with `stays` ends no session, and only makes the device raise its connection number. Handle those
         // before `#confirm`, which would discard the sent values, although they may have to be sent again with the new
         // number.
-        for (const eviction of evictions) if (eviction.stays !== undefined) this.#handlers.onOvertaken(eviction);
+        for (const eviction of evictions) {
+          if (eviction.stays !== undefined) this.#handlers.raiseConnectionNumber(eviction);
+        }
         for (const sent of updates) this.#confirm(sent);
         for (const eviction of evictions) if (eviction.stays === undefined) this.#handlers.evict(eviction);
       } catch (error) {
@@ -466,7 +468,7 @@ function valuesOf({ values }: Pick<PendingUpdates, 'values'>): readonly LastValu
   return isWithinLimits(data) ? data : mergeActivity(noActivity, { values: data, log: [] }).values;
 }
 
-function withPending(unsent: PendingUpdates): readonly LastValue[] {
+function valuesWithTentative(unsent: PendingUpdates): readonly LastValue[] {
   if (unsent.pending === undefined || unsent.pending.size === 0) return valuesOf(unsent);
   const values = new Map(unsent.values);
   for (const report of unsent.pending) {

@@ -3,7 +3,7 @@ import type { HistoryNotes } from '../api/history-notes.js';
 
 export interface ArrivalDeps {
   /** Shows which products have a history. If undefined, none has. */
-  readonly notes?: Pick<HistoryNotes, 'isOn' | 'isRecorded'> | undefined;
+  readonly history?: Pick<HistoryNotes, 'isOn' | 'isRecorded'> | undefined;
   /** Counts and logs a part of a message that is dropped. */
   readonly reportDrop: (device: DeviceRef, why: string) => void;
 }
@@ -36,7 +36,7 @@ export class ArrivalTimes {
   }
 
   /** Returns the timestamp for a message. `key` must be the same for all messages of the device. */
-  take(device: DeviceRef, key: string, nowMs: number): number {
+  nextTime(device: DeviceRef, key: string, nowMs: number): number {
     if (nowMs !== this.#nowMs) this.#advanceClock(nowMs);
     if (!this.#hasHistory) return nowMs;
     const timeMs = this.#nextTimestamp(
@@ -52,7 +52,7 @@ export class ArrivalTimes {
     const aheadMs = lastMs - nowMs;
     // Use the real time if the last timestamp is in the past, or if the product has no history. Also use it if the last
     // timestamp is more than `aheadMaxMs` ahead, which means that the clock was set back.
-    if (aheadMs < 0 || aheadMs > aheadMaxMs || this.#deps.notes?.isRecorded(device.product) !== true) return nowMs;
+    if (aheadMs < 0 || aheadMs > aheadMaxMs || this.#deps.history?.isRecorded(device.product) !== true) return nowMs;
     if (aheadMs < aheadMaxMs) return lastMs + 1;
     this.#deps.reportDrop(device, burstTooLongMessage);
     return lastMs;
@@ -60,7 +60,7 @@ export class ArrivalTimes {
 
   #advanceClock(nowMs: number): void {
     this.#nowMs = nowMs;
-    this.#hasHistory = this.#deps.notes?.isOn === true;
+    this.#hasHistory = this.#deps.history?.isOn === true;
     if (Math.abs(nowMs - this.#rotatedMs) <= aheadMaxMs) return;
     this.#rotatedMs = nowMs;
     this.#previousTimes = this.#currentTimes;

@@ -7,7 +7,7 @@ export interface ClientChargesDeps {
   readonly sessions: Sessions;
   readonly payerOf: (user: string) => Payer;
   /** False in a broker, which counts connections and messages itself. */
-  readonly countsClients: boolean;
+  readonly countsConnectionsAndMessages: boolean;
 }
 
 /**
@@ -27,9 +27,9 @@ export class ClientCharges {
    * Starts to charge a client, with the devices that it already has, to this user. If a refusal is returned, the client
    * MUST be closed.
    */
-  enter(client: DeviceClient, user: string): UsageRefusal | undefined {
-    const { usage, sessions, payerOf, countsClients } = this.#deps;
-    this.leave(client);
+  startCharging(client: DeviceClient, user: string): UsageRefusal | undefined {
+    const { usage, sessions, payerOf, countsConnectionsAndMessages: countsClients } = this.#deps;
+    this.stopCharging(client);
     const holding = usage.open(payerOf(user));
     this.#holdings.set(client, holding);
     const devices = sessions.of(client).length;
@@ -48,13 +48,13 @@ export class ClientCharges {
     return undefined;
   }
 
-  leave(client: DeviceClient): void {
+  stopCharging(client: DeviceClient): void {
     this.#holdings.get(client)?.close();
   }
 
   /** Counts a message, or returns a refusal if it is too large or exceeds the rate limit. */
   takeMessage(client: DeviceClient, bytes: number): UsageRefusal | undefined {
-    const holding = this.#deps.countsClients ? this.#holdings.get(client) : undefined;
+    const holding = this.#deps.countsConnectionsAndMessages ? this.#holdings.get(client) : undefined;
     return holding?.usage.takeMessage(holding.payer, bytes);
   }
 

@@ -30,15 +30,15 @@ export class ClientClaims {
   }
 
   /** Makes the client's next message for this device take the device over. */
-  watch(device: DeviceRef): void {
-    (this.#subscribedDevices ??= new BoundedMap(watchedMax)).set(orderKeyOf(device), true);
+  takeOverWithNextMessage(device: DeviceRef): void {
+    (this.#subscribedDevices ??= new BoundedMap(subscribedDevicesMax)).set(orderKeyOf(device), true);
   }
 
-  unwatch(device: DeviceRef): void {
+  cancelTakeover(device: DeviceRef): void {
     this.#subscribedDevices?.delete(orderKeyOf(device));
   }
 
-  hasSpokenFor({ product, id }: DeviceRef): boolean {
+  wasLastMessageFor({ product, id }: DeviceRef): boolean {
     return this.#lastDevice?.id === id && this.#lastDevice.product === product;
   }
 
@@ -49,15 +49,15 @@ export class ClientClaims {
 
   /** Returns how strongly a message claims its device, and records it as the client's last message. */
   claimOf({ kind, device }: DeviceOrigin & { readonly kind: string }): TakeoverClaim {
-    const { takesOver, hasOtherTopics } = this.#client;
+    const { takesOver: lacksSubscriptions, hasOtherTopics: isOtherBroker } = this.#client;
     this.#lastDevice = device;
     if (this.#subscribedDevices?.delete(orderKeyOf(device)) === true || kind === 'online') return 'takes';
     // On a transport with subscriptions, merely sending a message takes nothing over. On one without, commands go to
     // the client of the latest message.
-    if (takesOver !== true) return 'shares';
+    if (lacksSubscriptions !== true) return 'shares';
     // A connectionless client, which has `onlineForMs`, must not displace a real connection. The exception is our
     // client at another broker, through which the commands of all its devices must go.
-    return this.#client.onlineForMs === undefined || hasOtherTopics === true ? 'takes' : 'moves';
+    return this.#client.onlineForMs === undefined || isOtherBroker === true ? 'takes' : 'moves';
   }
 
   /**
@@ -84,4 +84,4 @@ export function isTakenBy(claim: TakeoverClaim, { client }: DeviceSession): bool
   return claim === 'takes' || (claim === 'moves' && client.onlineForMs !== undefined);
 }
 
-const watchedMax = 10_000;
+const subscribedDevicesMax = 10_000;

@@ -36,7 +36,7 @@ export function defineDeviceProtocol<State = Record<string, unknown>>(
   const frame =
     definition.frame === undefined
       ? undefined
-      : read(framingField, definition.frame, { of: 'defineDeviceProtocol', path: ['frame'] });
+      : read(framingField, definition.frame, { ownerName: 'defineDeviceProtocol', path: ['frame'] });
   checkFlag('option needsLogin', needsLogin);
   return {
     name,

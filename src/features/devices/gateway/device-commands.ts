@@ -3,7 +3,7 @@ import { after, type Clock } from '../../../base/clock.js';
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { cloneData, findDataError } from '../../../base/data.js';
 import { ClusterError } from '../../../base/errors.js';
-import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../../base/heap-bytes.js';
 import type { Random } from '../../../base/random.js';
 import type { PortReply } from '../api.js';
 import type { DeviceClient, DeviceProtocol, DeviceRef, DeviceSession, EncodedCommand } from '../api/device.js';
@@ -206,7 +206,7 @@ export class DeviceCommands {
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const replyId = message.reply === 'next' ? undefined : (message.commandId ?? id);
-      const releases = [this.#failAfter(id, this.#limits.timeoutMs)];
+      const cleanups = [this.#failAfter(id, this.#limits.timeoutMs)];
       const pending: PendingCommand = {
         id,
         replyId,
@@ -217,13 +217,13 @@ export class DeviceCommands {
         sentTo: undefined,
         resolve,
         reject,
-        cleanups: releases,
+        cleanups: cleanups,
       };
       this.#pending.set(id, pending);
       const sessionCommands = this.#bySession.get(session);
       if (sessionCommands === undefined) this.#bySession.set(session, new Set([pending]));
       else sessionCommands.add(pending);
-      releases.push(
+      cleanups.push(
         cancel.listen(() => this.#fail(id, new ClusterError('cancelled', 'no reply while the caller waited'))),
       );
     });
@@ -253,7 +253,7 @@ export class DeviceCommands {
   }
 
   #removePending(pending: PendingCommand): void {
-    for (const release of pending.cleanups) release();
+    for (const cleanup of pending.cleanups) cleanup();
     this.#pending.delete(pending.id);
     const sessionCommands = this.#bySession.get(pending.session);
     sessionCommands?.delete(pending);
@@ -300,7 +300,7 @@ function addPart(pending: PendingCommand, output: unknown): string | undefined {
   const parts = (pending.parts ??= { outputs: [], bytes: 0 });
   if (output === undefined) return undefined;
   // Even a part that needs no memory of its own takes a slot in the list.
-  parts.bytes += 8 + toLiveBytes(output, replyBytesMax, true);
+  parts.bytes += 8 + estimateMutableBytes(output, replyBytesMax, true);
   if (parts.bytes > replyBytesMax) return `its parts take more than ${replyBytesMax} bytes`;
   const dataError = findDataError(output);
   if (dataError === undefined) parts.outputs.push(cloneData(output));

@@ -54,7 +54,7 @@ interface Sender {
   readonly device?: DeviceRef | undefined;
 }
 
-export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold' | 'acknowledgements'> {
+export interface GatewayDeps extends Pick<PublisherDeps, 'history' | 'rolloutHooks' | 'acknowledgements'> {
   readonly bus: BusApi;
   /**
    * Present with replication. An acknowledgement then means that all streams, rules and bridges that select the message
@@ -75,7 +75,7 @@ export interface GatewayDeps extends Pick<PublisherDeps, 'notes' | 'hold' | 'ack
   /** Checks the `login` items of the protocol. If undefined, every login is accepted. */
   readonly login?: CheckLogin;
   /** Serves the directory lookups of a protocol. If undefined, they find nothing. */
-  readonly ask?: QueryDirectory;
+  readonly queryDirectory?: QueryDirectory;
   /** Serves the service requests of devices. If undefined, they get an empty response. */
   readonly services?: ServiceRequestHandler;
   /** Revocations of logins, by `product/id`. If undefined, a login lasts as long as its connection. */
@@ -125,7 +125,7 @@ export class DeviceGateway implements Startable {
   #stopping: Promise<void> | undefined;
 
   constructor(deps: GatewayDeps, rawOptions: GatewayOptions = {}) {
-    const options = read(gatewayLimits, rawOptions, { of: 'a gateway', allowsUnknown: true });
+    const options = read(gatewayLimits, rawOptions, { ownerName: 'a gateway', allowsUnknown: true });
     const { clock, random, logger, host, sessions } = deps;
     const counters = this.#counters;
     this.#deps = deps;
@@ -152,19 +152,24 @@ export class DeviceGateway implements Startable {
       { level: options.acknowledge, timeoutMs: options.acknowledgeTimeoutMs },
     );
     const { usage = new Usage({ clock }), payerOf = (user) => toPayer(deps.component, user, options.quotas) } = deps;
-    const charges = new ClientCharges({ usage, sessions, payerOf, countsClients: deps.payerOf === undefined });
+    const charges = new ClientCharges({
+      usage,
+      sessions,
+      payerOf,
+      countsConnectionsAndMessages: deps.payerOf === undefined,
+    });
     // A shared component is the node's MQTT broker, whose clients also use topics that belong to no device.
-    const isShared = deps.component.isShared === true;
+    const isBroker = deps.component.isShared === true;
     this.#devices = new OnlineDevices({
       charges,
       host,
       sessions,
       counters,
       command: (session, command) => this.#onCommand(session, command),
-      answer: (session, reply) => this.#onReply(session, reply),
+      onReply: (session, reply) => this.#onReply(session, reply),
       products: deps.products,
       pace: deps.durablePublisher?.pace,
-      isShared,
+      isBroker,
       onFirstReport: (report) => this.#warnOfIgnoredTime(report),
       onGone: (session) => this.#commands.abandon(session),
     });
@@ -176,9 +181,9 @@ export class DeviceGateway implements Startable {
       // would resume all waiting clients in one long callback.
       pause: () => new Promise((resolve) => clock.afterTurn(() => void clock.setTimer(clock.now(), resolve))),
       needsLogin: deps.protocol.needsLogin === true,
-      isShared,
+      isBroker,
       // On a broker, an ordinary topic can match the `{product}/{device}/…` topics of the JSON protocol by chance.
-      hasPlainTopics: isShared && protocol.name.split('+').includes('json'),
+      hasOrdinaryTopics: isBroker && protocol.name.split('+').includes('json'),
       onResponseFailed: (client, error) => this.#onResponseFailed(client, error),
       sessions,
       devices: this.#devices,
@@ -187,7 +192,7 @@ export class DeviceGateway implements Startable {
       counters,
       host,
       login: deps.login,
-      ask: deps.ask,
+      queryDirectory: deps.queryDirectory,
       services: deps.services,
       revocations: deps.revocations ?? new Revocations(),
       refuse: (client, ...refused) => this.#refuse({ client }, ...refused),
@@ -241,7 +246,7 @@ export class DeviceGateway implements Startable {
       // The filters of one device may overlap, so its session ends with the connection and not on unsubscribe.
       onUnsubscribe: (filter) => {
         const device = this.#protocol.findCommandTarget(filter, client);
-        if (device !== undefined) inbox.claims.unwatch(device);
+        if (device !== undefined) inbox.takeovers.cancelTakeover(device);
       },
       onClosed: (reason) => {
         cancelExpiry?.();
@@ -264,9 +269,9 @@ export class DeviceGateway implements Startable {
 
   /**
    * Authorizes a subscription and, if it is for the commands of one device, lets the client take that device over.
-   * `mayOnlyWatch` means that the subscriber may be a mere observer of the commands.
+   * `mayBeObserver` means that the subscriber may be a mere observer of the commands.
    */
-  #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string, mayOnlyWatch: boolean): SubscribeOutcome {
+  #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string, mayBeObserver: boolean): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
     // Ask even if the filter names a device. A wildcard filter for a client's own commands can also match those of its
     // children, and `#grantFilter` then records the client as a route for them.
@@ -276,16 +281,16 @@ export class DeviceGateway implements Startable {
       return 'granted';
     }
     if (device === undefined || !inbox.allows({ device })) {
-      const isShared = this.#deps.component.isShared === true;
-      if (device !== undefined || !isShared) this.#counters.filtersRefused += 1;
+      const isBroker = this.#deps.component.isShared === true;
+      if (device !== undefined || !isBroker) this.#counters.filtersRefused += 1;
       // In a broker, the client still gets an ordinary MQTT subscription, and merely does not become the device's
       // connection. That is normal for an observer, so only a standalone gateway logs the refusal.
-      if (!isShared) this.#onFilterRefused(client, filter, device);
+      if (!isBroker) this.#onFilterRefused(client, filter, device);
       return 'not-authorized';
     }
-    if (client.mayTakeOver?.(device, filter) !== false) return inbox.takeOver(device, mayOnlyWatch);
+    if (client.mayTakeOver?.(device, filter) !== false) return inbox.takeOver(device, mayBeObserver);
     // The client only observes the commands for now. It takes the device over with its first message for that device.
-    inbox.claims.watch(device);
+    inbox.takeovers.takeOverWithNextMessage(device);
     return 'granted';
   }
 

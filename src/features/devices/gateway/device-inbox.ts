@@ -61,7 +61,7 @@ type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'm
  */
 export class DeviceInbox {
   /** Tracks which devices the client has subscribed to or sent for, which decides whether it takes a device over. */
-  readonly claims: ClientClaims;
+  readonly takeovers: ClientClaims;
   readonly #deps: InboxDeps;
   readonly #client: DeviceClient;
   readonly #permissions: ClientPermissions;
@@ -89,7 +89,7 @@ export class DeviceInbox {
     this.#client = client;
     this.#connectedAtMs = deps.clock.wallMs();
     this.#revealsSecret = client.pass?.showsSecret;
-    this.claims = new ClientClaims(client);
+    this.takeovers = new ClientClaims(client);
     this.#permissions = new ClientPermissions(client, deps.revocations, () => deps.devices.revoke(client));
   }
 
@@ -97,9 +97,9 @@ export class DeviceInbox {
    * Counts the client against its user's quota, and closes it if that is exceeded. Deferred if it must log in first.
    */
   start(): void {
-    const { charges, needsLogin, isShared } = this.#deps;
+    const { charges, needsLogin, isBroker: isShared } = this.#deps;
     if (needsLogin && !isShared) return;
-    if (charges.enter(this.#client, this.#client.user ?? '') !== undefined) this.#closeAsOverloaded();
+    if (charges.startCharging(this.#client, this.#client.user ?? '') !== undefined) this.#closeAsOverloaded();
   }
 
   #closeAsOverloaded(): void {
@@ -137,15 +137,15 @@ export class DeviceInbox {
    * it first sends a message for the device.
    */
   takeOver(device: DeviceRef, mayOnlyWatch: boolean): SubscribeOutcome {
-    const { host, devices, sessions, counters, isShared } = this.#deps;
+    const { host, devices, sessions, counters, isBroker: isShared } = this.#deps;
     const session = sessions.find(device);
     if (session?.client === this.#client) {
       // Polling for commands also counts as activity of the device.
       devices.onMessage(session, { device });
       return 'granted';
     }
-    const isOnlyWatching = mayOnlyWatch && !this.claims.hasSpokenFor(device);
-    if (isOnlyWatching) this.claims.watch(device);
+    const isOnlyWatching = mayOnlyWatch && !this.takeovers.wasLastMessageFor(device);
+    if (isOnlyWatching) this.takeovers.takeOverWithNextMessage(device);
     if (isOnlyWatching && session !== undefined) return 'granted';
     const refuse = (outcome: SubscribeOutcome): SubscribeOutcome => {
       counters.filtersRefused += 1;
@@ -166,7 +166,7 @@ export class DeviceInbox {
     };
     const verdict = host.admit(device);
     // An observer must not take the device from a client at another node, so look up where the device is connected.
-    const where = isOnlyWatching ? host.visits.find(this.claims.toVisit(device)) : 'here';
+    const where = isOnlyWatching ? host.visits.find(this.takeovers.toVisit(device)) : 'here';
     if (typeof verdict === 'string' && typeof where === 'string') return open(verdict, where);
     const finish = async (): Promise<void> => {
       const [result, resolvedLocation] = await Promise.all([verdict, where, this.#waiting.tail]);
@@ -175,7 +175,7 @@ export class DeviceInbox {
         open(result, resolvedLocation) === 'granted' || isOnlyWatching || (isShared && result === 'not-authorized');
       if (!mayStay) this.#client.close(result === 'not-authorized' ? result : 'overloaded');
     };
-    void this.#waiting.hold(finish());
+    void this.#waiting.track(finish());
     return 'granted';
   }
 
@@ -210,7 +210,7 @@ export class DeviceInbox {
     const processed = ready.then(() =>
       findWriteTimeSlice(this.#deps.clock).runBacklog(() => this.#runInTenantSlice(processMessage)),
     );
-    return this.#waiting.hold(processed, cloned.topic.length + cloned.payload.length).then(({ outcome }) => outcome);
+    return this.#waiting.track(processed, cloned.topic.length + cloned.payload.length).then(({ outcome }) => outcome);
   }
 
   /**
@@ -241,7 +241,7 @@ export class DeviceInbox {
     if (typeof verdict === 'string') return onVerdict(verdict);
     this.#waitCount += 1;
     const outcome = verdict.then((result) => this.#runInTenantSlice(() => onVerdict(result)));
-    return this.#waiting.tail === undefined ? this.#waiting.hold(outcome) : outcome;
+    return this.#waiting.tail === undefined ? this.#waiting.track(outcome) : outcome;
   }
 
   #decode(message: TransportMessage): Outcome {
@@ -250,7 +250,7 @@ export class DeviceInbox {
       return this.#refuse(message, refusal.limit === 'messageBytesMax' ? 'payload-invalid' : 'overloaded', refusal.why);
     }
     const decoded = this.#deps.protocol.decode(message, this.#client);
-    if (this.#deps.needsLogin && this.#identity === undefined && !this.#deps.isShared) {
+    if (this.#deps.needsLogin && this.#identity === undefined && !this.#deps.isBroker) {
       const [first] = [decoded].flat();
       if (first !== undefined && 'fault' in first) {
         return this.#refuseAndClose(message, `its first message is not a login: ${first.why}`);
@@ -265,7 +265,7 @@ export class DeviceInbox {
       this.#logUnreadable(decoded);
       // `topic-invalid` is no error on a broker, which then handles the message as an ordinary MQTT message.
       const isOtherTopic =
-        decoded.fault === 'topic-invalid' && (this.#deps.isShared || this.#client.hasOtherTopics === true);
+        decoded.fault === 'topic-invalid' && (this.#deps.isBroker || this.#client.hasOtherTopics === true);
       if (isOtherTopic) return decoded.fault;
       const isOrdinary = decoded.sender !== undefined && this.#mayBeOrdinaryTopic(decoded.sender);
       return this.#refuse(message, isOrdinary ? 'topic-invalid' : decoded.fault, decoded.why);
@@ -274,12 +274,17 @@ export class DeviceInbox {
     const waitCountBefore = this.#waitCount;
     const outcome = isSingleItem
       ? this.#onItem(decoded, message)
-      : this.#onItems('kind' in decoded ? [decoded] : this.#deps.publisher.order(decoded), message, 0, 'taken');
+      : this.#onItems(
+          'kind' in decoded ? [decoded] : this.#deps.publisher.sortOldestFirst(decoded),
+          message,
+          0,
+          'taken',
+        );
     if (waitCountBefore === this.#waitCount) return outcome;
     // The message had to wait. Make later messages queue behind it, unless a queue exists or their order is irrelevant.
     return typeof outcome === 'string' || this.#waiting.tail !== undefined || message.response !== undefined
       ? outcome
-      : this.#waiting.hold(outcome);
+      : this.#waiting.track(outcome);
   }
 
   /**
@@ -299,12 +304,12 @@ export class DeviceInbox {
   }
 
   /**
-   * Processes the items of one message, starting at index `from`. `before` is the combined outcome of the earlier
+   * Processes the items of one message, starting at index `from`. `earlierOutcome` is the combined outcome of the earlier
    * items. A refused item does not affect the others. The message gets the outcome of the first refusal, unless an item
    * must be resent.
    */
-  #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, before: Outcome): Outcome {
-    let result: Outcome = before;
+  #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, earlierOutcome: Outcome): Outcome {
+    let result: Outcome = earlierOutcome;
     const continueAfter = (earlier: Outcome, index: number): Outcome => {
       this.#waitCount += 1;
       return Promise.resolve(earlier).then((last) =>
@@ -344,7 +349,7 @@ export class DeviceInbox {
     const retainedTopic = item.retainedAs ?? (message.isRetained === true ? message.topic : undefined);
     if (retainedTopic !== undefined) return this.#onRetained(item, retainedTopic, message);
     if (item.kind === 'offline') return this.#onOffline(item);
-    return this.#onVerdict(this.#admit(item), item, message, this.claims.claimOf(item));
+    return this.#onVerdict(this.#admit(item), item, message, this.takeovers.claimOf(item));
   }
 
   #onOffline({ device, via }: DeviceOrigin): MessageOutcome {
@@ -366,11 +371,11 @@ export class DeviceInbox {
   }
 
   /**
-   * Handles an item of a retained message of the topic `source`. It updates state, but is not published as an event.
+   * Handles an item of a retained message of the topic `retainedTopic`. It updates state, but is not published as an event.
    */
   #onRetained(
     item: DeviceItem | (DecodedItem & { kind: 'offline' }),
-    source: string,
+    retainedTopic: string,
     message: TransportMessage,
   ): Outcome {
     // With `parent`, the message was replayed only to learn which children of that device are online.
@@ -385,7 +390,10 @@ export class DeviceInbox {
       const isIgnored = this.#isClosed || this.isRevoked || message.isCopy === true;
       const why = isIgnored
         ? undefined
-        : this.#getRetainedDevices().take(cloned.kind === 'report' ? this.#withoutSecret(cloned) : cloned, source);
+        : this.#getRetainedDevices().applyItem(
+            cloned.kind === 'report' ? this.#withoutSecret(cloned) : cloned,
+            retainedTopic,
+          );
       return why === undefined
         ? 'taken'
         : this.#onDecoded({ fault: 'payload-invalid', why, sender: cloned.device }, message);
@@ -419,7 +427,7 @@ export class DeviceInbox {
     const decoded = protocol.readMore(() => read(lookupResult), this.#client);
     if ('fault' in decoded) return this.#onDecoded(decoded, message);
     return this.#runInTenantSlice(() =>
-      this.#onItems(withPauses(publisher.order([decoded].flat())), message, 0, 'taken'),
+      this.#onItems(withPauses(publisher.sortOldestFirst([decoded].flat())), message, 0, 'taken'),
     );
   }
 
@@ -432,7 +440,9 @@ export class DeviceInbox {
     const mayBeElsewhere =
       claim !== 'takes' && item.kind !== 'online' && item.via === undefined && sessions.find(item.device) === undefined;
     if (!mayBeElsewhere || !this.allows(item)) return this.#onLocated(item, message, claim, 'here');
-    const location = host.visits.find(this.claims.toVisit(item.device, item.kind === 'reply' ? cloneItem(item) : item));
+    const location = host.visits.find(
+      this.takeovers.toVisit(item.device, item.kind === 'reply' ? cloneItem(item) : item),
+    );
     if (typeof location === 'string') return this.#onLocated(item, message, claim, location);
     this.#waitCount += 1;
     const cloned = cloneItem(item);
@@ -443,10 +453,11 @@ export class DeviceInbox {
    * Publishes an item once it is known which node holds its device. With `elsewhere`, a client at another node keeps
    * the session, and the item is published without one.
    */
-  #onLocated(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim, where: VisitResult): Outcome {
+  #onLocated(item: DeviceItem, message: TransportMessage, claim: TakeoverClaim, location: VisitResult): Outcome {
     const { devices, publisher } = this.#deps;
     if (this.isRevoked) return this.#refuse(message, 'not-authorized', 'its login has ended');
-    const sessionOrRefusal = where === 'elsewhere' ? undefined : this.#sessionFor(item, claim, where, message.topic);
+    const sessionOrRefusal =
+      location === 'elsewhere' ? undefined : this.#sessionFor(item, claim, location, message.topic);
     const session =
       sessionOrRefusal === 'overloaded' && this.#canSkipSession(item.device) ? undefined : sessionOrRefusal;
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
@@ -457,7 +468,7 @@ export class DeviceInbox {
       return this.#onDecoded({ fault: 'payload-invalid', why: checked, sender: item.device }, message);
     }
     if (session !== undefined) return publisher.publish(session, devices.find(session), checked, message);
-    const remoteState = where === 'elsewhere' ? devices.describeRemoteDevice(item.device) : undefined;
+    const remoteState = location === 'elsewhere' ? devices.describeRemoteDevice(item.device) : undefined;
     return publisher.publish({ device: item.device, client: this.#client }, remoteState, checked, message);
   }
 
@@ -477,7 +488,7 @@ export class DeviceInbox {
     const { devices } = this.#deps;
     devices.onMessage(session, origin);
     this.#retained?.onLiveMessage(origin);
-    if ('kind' in origin && origin.kind === 'reply') devices.find(session)?.answer(origin);
+    if ('kind' in origin && origin.kind === 'reply') devices.find(session)?.forwardReply(origin);
   }
 
   /**
@@ -494,7 +505,7 @@ export class DeviceInbox {
   /** Whether a topic that seems to name this device may just be an ordinary topic of the broker. */
   #mayBeOrdinaryTopic(device: DeviceRef): boolean {
     const isItself = this.#client.user === `${device.product}/${device.id}`;
-    return this.#deps.hasPlainTopics && !isItself && !this.#deps.devices.isDevice(device);
+    return this.#deps.hasOrdinaryTopics && !isItself && !this.#deps.devices.isDevice(device);
   }
 
   /** Checks with the directory whether a device that is not online here, and its parent, may come online. */
@@ -596,15 +607,16 @@ export class DeviceInbox {
         'a login needs a connection of the device: use the option authenticate',
       );
     }
-    const { device, refusal } = login;
+    const { device, refusal: refusalMessage } = login;
     // Read before the await, so that a revocation during the login check is noticed.
     const revocationCountBefore = this.#deps.revocations.count;
     const refusalReason = this.#permissions.principal.allows('speak', device)
       ? await this.#deps.login?.(login, this.#client).catch(errorText)
       : 'the client may not speak for it';
     if (refusalReason === undefined) {
-      const { charges, isShared } = this.#deps;
-      const quotaRefusal = isShared || this.#isClosed ? undefined : charges.enter(this.#client, orderKeyOf(device));
+      const { charges, isBroker: isShared } = this.#deps;
+      const quotaRefusal =
+        isShared || this.#isClosed ? undefined : charges.startCharging(this.#client, orderKeyOf(device));
       if (quotaRefusal !== undefined) {
         this.#closeAsOverloaded();
         return this.#refuse(message, 'overloaded', quotaRefusal.why);
@@ -616,7 +628,7 @@ export class DeviceInbox {
       this.#permissions.onLogin(device, revocationCountBefore);
       return this.#onAdmitted({ kind: 'online', device }, message, 'takes');
     }
-    if (refusal !== undefined) this.#send(refusal, message);
+    if (refusalMessage !== undefined) this.#send(refusalMessage, message);
     return this.#refuseAndClose(message, `the login of ${device.product}/${device.id} was refused: ${refusalReason}`);
   }
 

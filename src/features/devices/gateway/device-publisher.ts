@@ -24,7 +24,7 @@ import type {
 } from '../api/device.js';
 import type { ValidatedReport } from '../api.js';
 import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../api/machine/report-order.js';
-import type { MessageHold } from '../api/message-hold.js';
+import type { RolloutHooks } from '../api/message-hold.js';
 import type { Products } from '../api/node-products.js';
 import type { Product } from '../api/product.js';
 import { goodValues } from '../directory/good-values.js';
@@ -53,7 +53,7 @@ export interface PublisherDeps extends ArrivalDeps {
    * Lets another feature store something about a message, such as the progress of a firmware update, before it is
    * acknowledged.
    */
-  readonly hold?: MessageHold | undefined;
+  readonly rolloutHooks?: RolloutHooks | undefined;
   readonly counters: GatewayCounters;
   readonly products?: Products | undefined;
   /** Measures the time until a message is acknowledged. */
@@ -84,7 +84,7 @@ interface TimedMessage {
 }
 
 /** A device message in the form in which it is published on the bus. */
-interface DeviceEvent {
+interface BusMessage {
   readonly topic: string;
   readonly value: unknown;
   readonly key: string;
@@ -143,7 +143,7 @@ export class DevicePublisher {
   }
 
   /** Returns the items of one message in the order in which they must be published. */
-  order(items: readonly DecodedItem[]): readonly DecodedItem[] {
+  sortOldestFirst(items: readonly DecodedItem[]): readonly DecodedItem[] {
     return toOldestFirst(items, this.#deps.products, this.#deps.clock.wallMs());
   }
 
@@ -182,7 +182,7 @@ export class DevicePublisher {
   ): MessageOutcome | Promise<MessageOutcome> {
     const timed = this.#toTimed(session.device, deviceState, decoded);
     if (message.qos > 0) return this.#publishAcknowledged(session, deviceState, timed, message);
-    const event = toEvent(session, deviceState, timed, message);
+    const event = toBusMessage(session, deviceState, timed, message);
     const outcome = this.#queueBehindLingering(session, event, decoded, message) ?? this.#publishPlain(session, event);
     // A message at QoS 0 is never resent, so store the latest values even if a subscriber is overloaded.
     if (timed.report && (outcome === 'overloaded' || isAccepted(outcome))) deviceState?.attached.keep(timed.report);
@@ -192,7 +192,7 @@ export class DevicePublisher {
   #toTimed(device: DeviceRef, deviceState: ReportingDevice | undefined, decoded: PublishedMessage): TimedMessage {
     const nowMs = this.#deps.clock.wallMs();
     const deviceMs = this.#findDeviceTime(device, decoded.timeMs, nowMs);
-    const timeMs = deviceMs ?? this.#arrivals.take(device, deviceState?.orderKey ?? orderKeyOf(device), nowMs);
+    const timeMs = deviceMs ?? this.#arrivals.nextTime(device, deviceState?.orderKey ?? orderKeyOf(device), nowMs);
     const order = deviceState?.attached.nextOrder(deviceMs);
     const report = deviceState && decoded.kind === 'report' ? toLatestValues(decoded, timeMs, order, nowMs) : undefined;
     return { decoded, timeMs, order, report };
@@ -206,8 +206,8 @@ export class DevicePublisher {
   ): MessageOutcome | Promise<MessageOutcome> {
     const timing = this.#deps.acknowledgements?.begin(this.#deps.clock);
     // Store the latest values provisionally. The returned function commits or reverts them.
-    const commitOrRevert = timed.report && deviceState?.attached.offer(timed.report);
-    const event = toEvent(session, deviceState, timed, message);
+    const commitOrRevert = timed.report && deviceState?.attached.storeTentatively(timed.report);
+    const event = toBusMessage(session, deviceState, timed, message);
     const lingers = this.#mayLinger(session, timed.decoded);
     // The device's state doubles as `memo`, a cache of the subscribers of its report topic.
     const hints = { memo: timed.decoded.kind === 'report' ? deviceState : undefined, lingers };
@@ -215,7 +215,7 @@ export class DevicePublisher {
       this.#publishDurably(event, hints, timed.decoded, message) ?? this.#publishConfirmed(session, event);
     const backups = [
       timed.report && deviceState?.attached.backUp?.(lingers),
-      this.#deps.hold?.keep?.(session.device, timed.decoded),
+      this.#deps.rolloutHooks?.storeProgress?.(session.device, timed.decoded),
     ];
     const onOutcome = (outcome: MessageOutcome | undefined): void => {
       timing?.end();
@@ -242,7 +242,7 @@ export class DevicePublisher {
    */
   #queueBehindLingering(
     session: Sender,
-    event: DeviceEvent,
+    event: BusMessage,
     decoded: PublishedMessage,
     message: TransportMessage,
   ): 'taken' | undefined {
@@ -284,7 +284,7 @@ export class DevicePublisher {
 
   /** Publishes through the durable publisher. Returns `undefined` if no sink waits for the event. */
   #publishDurably(
-    { topic, value, key, headers }: DeviceEvent,
+    { topic, value, key, headers }: BusMessage,
     { memo, lingers }: Pick<KeepOptions, 'memo' | 'lingers'>,
     decoded: PublishedMessage,
     message: TransportMessage,
@@ -306,13 +306,13 @@ export class DevicePublisher {
     return durablePublisher.keep(topic, withCopiedBytes(value, decoded), options);
   }
 
-  #publishConfirmed(session: Sender, event: DeviceEvent): MessageOutcome | Promise<MessageOutcome> {
+  #publishConfirmed(session: Sender, event: BusMessage): MessageOutcome | Promise<MessageOutcome> {
     const { level } = this.#acknowledge;
     if (level === 'accepted') return this.#publishPlain(session, event);
     return this.#confirm(session, event, level).catch((error: unknown) => this.#onError(session, event.topic, error));
   }
 
-  #publishPlain(session: Sender, { topic, value, key, headers }: DeviceEvent): MessageOutcome {
+  #publishPlain(session: Sender, { topic, value, key, headers }: BusMessage): MessageOutcome {
     try {
       return this.#onAccepted(session, topic, this.#deps.bus.publish(topic, value, { key, headers }));
     } catch (error) {
@@ -366,19 +366,19 @@ export class DevicePublisher {
 
   async #confirm(
     session: Sender,
-    { topic, value, key, headers }: DeviceEvent,
+    { topic, value, key, headers }: BusMessage,
     level: ConfirmLevel,
   ): Promise<MessageOutcome> {
     const { timeoutMs } = this.#acknowledge;
     const { bus, counters } = this.#deps;
-    const report = await bus.publishConfirmed(topic, value, { level, timeoutMs, key, headers });
+    const receipt = await bus.publishConfirmed(topic, value, { level, timeoutMs, key, headers });
     counters.published += 1;
     // `missing` lists the subscribers that did not confirm. `isFinal` means that a retry would fail for them too.
-    if (report.dropped > 0 || report.missing.some(({ isFinal }) => isFinal !== true)) {
+    if (receipt.dropped > 0 || receipt.missing.some(({ isFinal }) => isFinal !== true)) {
       return this.#deps.refuse(session, topic, 'retry', unconfirmedMessage);
     }
-    if (report.missing.length > 0) throw new ClusterError('invalid-value', 'a subscriber can never take this message');
-    return report.local + report.nodes + report.groups > 0 ? 'taken' : 'no-subscribers';
+    if (receipt.missing.length > 0) throw new ClusterError('invalid-value', 'a subscriber can never take this message');
+    return receipt.local + receipt.nodes + receipt.groups > 0 ? 'taken' : 'no-subscribers';
   }
 
   #onError(session: Sender, topic: string, error: unknown): MessageOutcome {
@@ -405,12 +405,12 @@ function toLatestValues(
   };
 }
 
-function toEvent(
+function toBusMessage(
   { device, client }: Sender,
   deviceState: ReportingDevice | undefined,
   { decoded, timeMs, order }: TimedMessage,
   message: TransportMessage,
-): DeviceEvent {
+): BusMessage {
   const { id } = device;
   const product = client.tenant === undefined ? device.product : toOwnName(device.product);
   const key = deviceState?.orderKey ?? orderKeyOf(device);

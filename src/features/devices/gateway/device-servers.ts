@@ -5,7 +5,7 @@ import type { DeviceInbox } from './device-inbox.js';
 import { orderKeyOf } from './online-devices.js';
 
 /** The inbox of a server's client, which knows its permissions and the product for which it last sent a message. */
-type Server = Pick<DeviceInbox, 'allows' | 'claims'>;
+type Server = Pick<DeviceInbox, 'allows' | 'takeovers'>;
 
 /** A temporary session that is not in the session table. `users` counts its pending commands. */
 interface BorrowedSession {
@@ -91,7 +91,7 @@ export class DeviceServers {
       const isWorker = subscription === 'shared' && client.findSubscription?.(topic) === 'none';
       // `subscription` is undefined for the client of an external broker. Such a client does not qualify by product,
       // because the device may be connected to a different broker.
-      if (isWorker || (subscription !== undefined && server.claims.product === device.product)) found = client;
+      if (isWorker || (subscription !== undefined && server.takeovers.product === device.product)) found = client;
     }
     return found;
   }

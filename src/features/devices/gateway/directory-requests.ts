@@ -27,12 +27,12 @@ export type QueryDirectory = (request: DirectoryQuestion) => Promise<DirectoryAn
 
 export interface DirectoryRequestDeps {
   /** True on a broker, where an ordinary topic can match the protocol's topics without belonging to a device. */
-  readonly hasPlainTopics: boolean;
+  readonly hasOrdinaryTopics: boolean;
   readonly host: GatewayHost;
   readonly sessions: Sessions;
   readonly devices: OnlineDevices;
   readonly counters: GatewayCounters;
-  readonly ask?: QueryDirectory | undefined;
+  readonly queryDirectory?: QueryDirectory | undefined;
   readonly services?: ServiceRequestHandler | undefined;
 }
 
@@ -65,19 +65,21 @@ export async function handleDirectoryRequest(
   requester: Requester,
   request: DirectoryQuestion,
 ): Promise<DirectoryAnswer | RefusedRequest> {
-  const { device, asks } = request;
+  const { device, asks: serviceRequest } = request;
   // A service request goes straight to its service. The exception is `attributes`, which combines the settings and
   // latest values from the directory with the desired values and pending update from the services.
-  if (asks !== undefined && asks.kind !== 'attributes') return admitAndCallService(deps, requester, device, asks);
+  if (serviceRequest !== undefined && serviceRequest.kind !== 'attributes') {
+    return admitAndCallService(deps, requester, device, serviceRequest);
+  }
   const name = orderKeyOf(device);
   if (!isAuthorizedFor(deps, requester, device)) return { outcome: 'not-authorized', why: name };
   try {
-    const attributes = (await deps.ask?.(request)) ?? {};
+    const attributes = (await deps.queryDirectory?.(request)) ?? {};
     // The settings are missing if the request came from a parent device that the child's entry does not name. That
     // parent must get nothing from the services either.
-    if (asks === undefined || attributes.settings === undefined) return attributes;
+    if (serviceRequest === undefined || attributes.settings === undefined) return attributes;
     // The byte limit is 0, because this response contains no file chunk.
-    return { ...attributes, ...(await deps.services?.handle(device, asks, requester.client, 0)) };
+    return { ...attributes, ...(await deps.services?.handle(device, serviceRequest, requester.client, 0)) };
   } catch (error) {
     return { outcome: 'retry', why: `the directory cannot answer for ${name}: ${errorText(error)}` };
   }
@@ -108,7 +110,7 @@ async function admitAndCallService(
   // On a broker, the topic of a request may be an ordinary one that matches by chance. Unless it names a known device
   // that the client may use, `topic-invalid` lets the broker treat the message as ordinary. `firmware-part` is exempt,
   // because only devices of the ThingsBoard platform use its topic.
-  const mayBeOrdinaryTopic = deps.hasPlainTopics && request.kind !== 'firmware-part';
+  const mayBeOrdinaryTopic = deps.hasOrdinaryTopics && request.kind !== 'firmware-part';
   if (mayBeOrdinaryTopic && !(isAllowed && (await isDevice(deps, client, device)))) return { outcome: 'topic-invalid' };
   if (!isAllowed) return { outcome: 'not-authorized', why: name };
   const verdict = deps.sessions.find(device)?.client === client ? 'admitted' : await deps.host.admit(device);

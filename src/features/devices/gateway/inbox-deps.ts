@@ -22,7 +22,7 @@ export interface InboxDeps extends DirectoryRequestDeps {
   /** The protocol requires each connection to begin with a login message. */
   readonly needsLogin: boolean;
   /** The clients belong to a broker, so they also use topics that belong to no device. */
-  readonly isShared: boolean;
+  readonly isBroker: boolean;
   readonly commands: DeviceCommands;
   readonly publisher: DevicePublisher;
   /** Counts clients, devices and messages against the quotas of their logins. */

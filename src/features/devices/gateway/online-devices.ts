@@ -35,12 +35,12 @@ export interface OnlineDevicesDeps {
   /** Sends a command to the device of a session, and resolves with its output. */
   readonly command: (session: DeviceSession, command: PortCommand) => Promise<unknown>;
   /** Matches a reply of a device to its pending command. */
-  readonly answer: (session: DeviceSession, reply: PortReply) => void;
+  readonly onReply: (session: DeviceSession, reply: PortReply) => void;
   readonly products: Products | undefined;
   /** Delays reports briefly to batch them. `hurry` flushes those of one client. */
   readonly pace: SenderPace | undefined;
   /** The clients belong to a broker, so a topic may match the device format without coming from a device. */
-  readonly isShared: boolean;
+  readonly isBroker: boolean;
   /** Called only with the first report of each session, so that later reports have no overhead. */
   readonly onFirstReport: (report: DeviceMessage & { readonly kind: 'report' }) => void;
   /** Called when a session has ended. Its pending commands will get no reply. */
@@ -56,7 +56,7 @@ export interface ReportingDevice extends TopicMemo {
   /** `product/id`, the key by which the bus keeps the device's events in order. */
   readonly orderKey: string;
   /** The device's handle at the host. It orders the device's reports, and stores their values as its latest values. */
-  readonly attached: Pick<AttachedDevice, 'nextOrder' | 'keep' | 'offer' | 'backUp'>;
+  readonly attached: Pick<AttachedDevice, 'nextOrder' | 'keep' | 'storeTentatively' | 'backUp'>;
 }
 
 /** The state that a gateway holds for each online device. */
@@ -64,7 +64,7 @@ export interface OnlineDevice extends ReportingDevice {
   readonly via: DeviceRef | undefined;
   readonly attached: AttachedDevice;
   /** Passes a reply to the gateway that sent the command. */
-  readonly answer: (reply: PortReply) => void;
+  readonly forwardReply: (reply: PortReply) => void;
   hasReported: boolean;
 }
 
@@ -119,7 +119,7 @@ export class OnlineDevices {
    */
   stop(): void {
     for (const client of this.#clients.keys()) this.remove(client, 'stopping');
-    for (const release of this.#cleanups.splice(0)) release();
+    for (const cleanup of this.#cleanups.splice(0)) cleanup();
   }
 
   /** Registers a client that has connected. */
@@ -127,7 +127,7 @@ export class OnlineDevices {
     this.#clients.set(client, true);
     // An earlier connection with this client id may still have delayed reports, so flush them. A broker has done that
     // on connect. It calls this method only with the client's first message, which is too late.
-    if (!this.#deps.isShared) this.#deps.pace?.hurry(client.clientId);
+    if (!this.#deps.isBroker) this.#deps.pace?.hurry(client.clientId);
   }
 
   /**
@@ -143,7 +143,7 @@ export class OnlineDevices {
     this.#deps.pace?.hurry(client.clientId);
     for (const session of this.#deps.sessions.of(client)) this.#close(session, reason);
     this.#clients.delete(client);
-    this.#deps.charges.leave(client);
+    this.#deps.charges.stopCharging(client);
   }
 
   /** Kicks the devices of a client whose login was revoked, and disconnects it. */
@@ -199,15 +199,15 @@ export class OnlineDevices {
   describeRemoteDevice(device: DeviceRef): ReportingDevice {
     const name = refToName(device);
     // The outbox sends updates to the directory records of devices.
-    const { held } = this.#deps.host;
-    const { outbox } = held;
+    const { localDevices } = this.#deps.host;
+    const { outbox } = localDevices;
     const attached: ReportingDevice['attached'] = {
       // The client at the other node reports too, and neither connection counts as the newer one, so the order has no
       // connection number.
-      nextOrder: (ownMs) => held.nextOrder(undefined, ownMs),
+      nextOrder: (ownMs) => localDevices.nextOrder(undefined, ownMs),
       keep: (report) => outbox.addReport(name, report),
-      offer: (report) => outbox.offer(name, report),
-      backUp: (lingers) => outbox.backups?.cover(name, lingers),
+      storeTentatively: (report) => outbox.addTentativeReport(name, report),
+      backUp: (lingers) => outbox.backups?.replicate(name, lingers),
     };
     return {
       reportTopic: reportTopic(device),
@@ -236,15 +236,15 @@ export class OnlineDevices {
   }
 
   /** Announces the device to the host, and creates its state. The host calls `drop` to end the session. */
-  #attach(session: DeviceSession, { via, onlineForMs }: DeviceOrigin, givesWay = false, topic?: string): void {
+  #attach(session: DeviceSession, { via, onlineForMs }: DeviceOrigin, yieldsToOthers = false, topic?: string): void {
     const { device, client } = session;
-    const onReply = (reply: PortReply): void => this.#deps.answer(session, reply);
+    const onReply = (reply: PortReply): void => this.#deps.onReply(session, reply);
     const attached = this.#deps.host.attach(device, {
       clientId: client.clientId,
       remote: client.remote,
       via,
       onlineForMs: onlineForMs ?? client.onlineForMs,
-      givesWay,
+      yieldsToOtherNode: yieldsToOthers,
       topic: mayBeServer(client) ? topic : undefined,
       command: (command) => this.#deps.command(session, command),
       answer: onReply,
@@ -261,7 +261,7 @@ export class OnlineDevices {
     if (this.#deps.sessions.find(device) !== session) return attached.close('lost');
     const state = {
       attached,
-      answer: onReply,
+      forwardReply: onReply,
       via,
       reportTopic: reportTopic(device),
       orderKey: orderKeyOf(device),
@@ -289,7 +289,7 @@ export class OnlineDevices {
    * so it stays connected unless the name is known to be a device.
    */
   #disconnectAfterTakeover({ client, device }: DeviceSession, hasReported: boolean): void {
-    const { isShared, host } = this.#deps;
+    const { isBroker: isShared, host } = this.#deps;
     if (!isShared) return void this.#disconnect(client, 'taken-over');
     if (client.takesCommands === false) return;
     const disconnect = (isDevice: boolean): void => {

@@ -2,7 +2,7 @@ import type { FeatureHost } from '../../../host/feature.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { serviceOverrides, type DeviceServices, deviceServices } from '../api/device-services.js';
-import { messageHoldOf } from '../api/message-hold.js';
+import { rolloutHooksOf } from '../api/message-hold.js';
 import { loadProvisioner } from '../api/provisioning.js';
 import type { NodeDevices } from '../directory/node-devices.js';
 import type { GatewayDeps } from './device-gateway.js';
@@ -16,7 +16,7 @@ import { ServiceRequestHandler } from './service-request-handler.js';
 export function requestHandlersOf(
   node: HostNode,
   devices: NodeDevices,
-): Required<Pick<GatewayDeps, 'ask' | 'services' | 'hold'>> {
+): Required<Pick<GatewayDeps, 'queryDirectory' | 'services' | 'rolloutHooks'>> {
   const host = hostOf(node);
   const create = (): ServiceRequestHandler =>
     new ServiceRequestHandler({
@@ -26,10 +26,10 @@ export function requestHandlersOf(
       reportDrop: (device, why) => devices.host.reportDrop(device, why),
     });
   return {
-    ask: (request) => devices.handleLookup(request),
+    queryDirectory: (request) => devices.handleLookup(request),
     // `keep` creates the handler once per node, and caches it under this name.
     services: host.keep('answers for devices', create),
-    hold: messageHoldOf(node),
+    rolloutHooks: rolloutHooksOf(node),
   };
 }
 

@@ -26,15 +26,15 @@ export class RetainedDevices {
   readonly #client: DeviceClient;
   readonly #states: RetainedStates;
   /** Sessions that were opened by a retained message and have had no live message yet. */
-  readonly #assumed = new WeakSet<DeviceSession>();
+  readonly #assumedOnline = new WeakSet<DeviceSession>();
   /** Sessions that have had a live message. */
   readonly #live = new WeakSet<DeviceSession>();
 
   /**
-   * Retained values are stored with a time before `sinceMs`, so that every live value of this connection is newer and
+   * Retained values are stored with a time before `connectedAtMs`, so that every live value of this connection is newer and
    * replaces them.
    */
-  constructor(deps: RetainedDeps, client: DeviceClient, sinceMs: number) {
+  constructor(deps: RetainedDeps, client: DeviceClient, connectedAtMs: number) {
     this.#deps = deps;
     this.#client = client;
     this.#states = new RetainedStates(
@@ -43,9 +43,14 @@ export class RetainedDevices {
         open: (origin) => this.#open(origin),
         close: (device, reason) => this.#close(device, reason),
         // Stores a report as the device's latest values, with its own time if that is earlier than the connection.
-        keep: ({ device, properties, quality, timeMs, partial }) => {
-          const storedMs = Math.min(sinceMs - 1, findReportTimeMs(timeMs, sinceMs) ?? Infinity);
-          deps.host.held.storeValues(refToName(device), storedMs, goodValues(properties, quality), partial === true);
+        storeValues: ({ device, properties, quality, timeMs, partial }) => {
+          const storedMs = Math.min(connectedAtMs - 1, findReportTimeMs(timeMs, connectedAtMs) ?? Infinity);
+          deps.host.localDevices.storeValues(
+            refToName(device),
+            storedMs,
+            goodValues(properties, quality),
+            partial === true,
+          );
         },
       },
       client.devicesMax ?? 10_000,
@@ -53,18 +58,18 @@ export class RetainedDevices {
   }
 
   /**
-   * Applies one decoded item (a report, or an online or offline notice) of the message that is retained on `source`.
+   * Applies one decoded item (a report, or an online or offline notice) of the message that is retained on `topic`.
    * Returns the reason if the item is a report that does not fit the model of the device's product.
    */
-  take(item: DecodedItem, source: string): string | undefined {
+  applyItem(item: DecodedItem, topic: string): string | undefined {
     // A parent device, such as a Zigbee bridge, has removed this child from its list of children. If the child has a
     // session with another client, it has moved to another parent and must stay online.
     if (item.kind === 'offline' && item.isRemoved === true && this.#isOfOtherClient(item.device)) return undefined;
-    if (item.kind === 'online' || item.kind === 'offline') this.#states.take(item, source);
+    if (item.kind === 'online' || item.kind === 'offline') this.#states.applyItem(item, topic);
     if (item.kind !== 'report') return undefined;
     const checked = this.#deps.publisher.check(item);
     if (typeof checked === 'string') return checked;
-    if (checked.kind === 'report') this.#states.take(checked, source);
+    if (checked.kind === 'report') this.#states.applyItem(checked, topic);
     return undefined;
   }
 
@@ -87,20 +92,20 @@ export class RetainedDevices {
     const session = this.#deps.sessions.find(device);
     if (session === undefined || this.#live.has(session)) return;
     this.#live.add(session);
-    this.#assumed.delete(session);
+    this.#assumedOnline.delete(session);
     this.#states.onLive(device);
   }
 
   #presenceOf(device: DeviceRef): 'live' | 'assumed' | 'absent' {
     const session = this.#deps.sessions.find(device);
     if (session === undefined) return 'absent';
-    return this.#assumed.has(session) ? 'assumed' : 'live';
+    return this.#assumedOnline.has(session) ? 'assumed' : 'live';
   }
 
   #open(origin: DeviceOrigin): void {
     const session = this.#deps.devices.open(origin, this.#client);
     if (session === undefined) this.#deps.host.reportDrop(origin.device, 'too many devices are connected already');
-    else this.#assumed.add(session);
+    else this.#assumedOnline.add(session);
   }
 
   #close(device: DeviceRef, reason: string): void {
@@ -110,6 +115,8 @@ export class RetainedDevices {
     // Without a session there is nothing to close, but the device directory may still show the device as online. So
     // report it offline there, unless it is connected to this node in another way. If the device has moved to another
     // node, the directory ignores this report.
-    else if (host.held.find(name) === undefined) host.held.release(name, { state: 'offline', reason });
+    else if (host.localDevices.find(name) === undefined) {
+      host.localDevices.sendClaimForAbsentDevice(name, { state: 'offline', reason });
+    }
   }
 }

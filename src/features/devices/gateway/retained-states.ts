@@ -24,7 +24,7 @@ export interface RetainedEffects {
   open(origin: DeviceOrigin): void;
   close(device: DeviceRef, reason: 'reported' | 'parent-offline'): void;
   /** Stores the values as the latest values, without publishing an event. */
-  keep(report: Report): void;
+  storeValues(report: Report): void;
 }
 
 /** What the retained messages have said about one device. */
@@ -64,10 +64,10 @@ export class RetainedStates {
     this.#children = new BoundedMap(this.#devicesMax);
   }
 
-  /** Applies an item of the message that is retained on `source`. It replaces any earlier item from that topic. */
-  take(item: RetainedItem, source: string): void {
+  /** Applies an item of the message that is retained on `topic`. It replaces any earlier item from that topic. */
+  applyItem(item: RetainedItem, topic: string): void {
     const state = this.#stateOf(item.device);
-    if (item.kind === 'report') return this.#applyReport(state, item, source);
+    if (item.kind === 'report') return this.#applyReport(state, item, topic);
     // A device with `onlineForMs` is online for that long after it sent the message. The age of a retained message is
     // unknown, so the message cannot prove that the device is still online.
     if (item.kind === 'online' && item.onlineForMs !== undefined) return;
@@ -77,7 +77,7 @@ export class RetainedStates {
       if (item.isRemoved !== true) return;
       this.#effects.close(item.device, 'reported');
     }
-    if (state.says.size < sourcesMax || state.says.has(source)) state.says.set(source, item.kind === 'online');
+    if (state.says.size < topicsPerDeviceMax || state.says.has(topic)) state.says.set(topic, item.kind === 'online');
     if (item.kind === 'online') this.#recordOrigin(state, item);
     if (!isLive) this.#reconcile(state, item.device);
   }
@@ -87,7 +87,7 @@ export class RetainedStates {
     const state = this.#devices.get(orderKeyOf(device));
     if (state !== undefined) {
       state.hasLeft = false;
-      for (const [source, isOnline] of state.says) if (!isOnline) state.says.delete(source);
+      for (const [topic, isOnline] of state.says) if (!isOnline) state.says.delete(topic);
     }
     this.#reconcileChildren(device);
   }
@@ -139,19 +139,19 @@ export class RetainedStates {
     }
   }
 
-  #applyReport({ reports }: RetainedState, report: Report, source: string): void {
-    this.#effects.keep(report);
+  #applyReport({ reports }: RetainedState, report: Report, topic: string): void {
+    this.#effects.storeValues(report);
     // The call above has overwritten the values of other topics, but a topic that sorts earlier must win. So store the
     // overwritten values of those topics again, in descending order of topic, because the last write wins.
-    const precedingReports = [...reports].filter(([other]) => other < source).toSorted(([a], [b]) => (a < b ? 1 : -1));
+    const precedingReports = [...reports].filter(([other]) => other < topic).toSorted(([a], [b]) => (a < b ? 1 : -1));
     for (const [, other] of precedingReports) {
       const shared = Object.entries(other.properties).filter(([name]) => Object.hasOwn(report.properties, name));
-      if (shared.length > 0) this.#effects.keep({ ...other, properties: Object.fromEntries(shared) });
+      if (shared.length > 0) this.#effects.storeValues({ ...other, properties: Object.fromEntries(shared) });
     }
-    if (reports.has(source)) reports.set(source, report);
-    else if (reports.size < sourcesMax && this.#reportsLeft > 0) {
+    if (reports.has(topic)) reports.set(topic, report);
+    else if (reports.size < topicsPerDeviceMax && this.#reportsLeft > 0) {
       this.#reportsLeft -= 1;
-      reports.set(source, report);
+      reports.set(topic, report);
     }
   }
 }
@@ -160,7 +160,7 @@ export class RetainedStates {
  * Max tracked topics per device. Beyond this limit or `reportsMax`, values are still stored, but the order of arrival
  * decides between topics with the same property.
  */
-const sourcesMax = 64;
+const topicsPerDeviceMax = 64;
 const reportsMax = 100_000;
 
 function isReportedOffline(state: RetainedState | undefined): boolean {

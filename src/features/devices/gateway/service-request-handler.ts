@@ -10,17 +10,17 @@ import { orderKeyOf } from './online-devices.js';
 import { RequestLimiter } from './request-limiter.js';
 
 /** Max bytes of a file in one response. */
-const partBytesMax = 256 * 1024;
+const chunkBytesMax = 256 * 1024;
 /**
  * Max bytes of firmware in one response. ThingsBoard clients request the whole firmware in one message, unless they are
  * given a chunk size.
  */
-const wholeBytesMax = 8 * 1024 * 1024;
+const firmwareBytesMax = 8 * 1024 * 1024;
 /**
  * The limiter bounds the total size of all responses in progress. Each request reserves at least this much of that
  * budget, even if its response has no file data.
  */
-const responseBytesMin = 32 * 1024;
+const reservedBytesMin = 32 * 1024;
 
 export interface ServiceRequestHandlerDeps {
   readonly clock: Clock;
@@ -71,18 +71,22 @@ export class ServiceRequestHandler {
       // the secret before entering the limiter, so that unauthenticated clients cannot fill its queue.
       const admitted = (await this.#deps.loadProvisioner()).admitByKey(request, client.remote);
       return {
-        issued: { accessToken: await this.#limiter.run(orderKeyOf(admitted.device), responseBytesMin, admitted.enrol) },
+        issued: { accessToken: await this.#limiter.run(orderKeyOf(admitted.device), reservedBytesMin, admitted.enrol) },
       };
     }
     if (request.kind === 'attributes') return this.#readAttributes(device);
     if (request.kind === 'firmware-part') return { part: await this.#readFirmware(device, request, bytesMax) };
-    if (request.kind === 'wanted') return { wanted: await this.#run(device, 0, (services) => services.wanted(device)) };
+    if (request.kind === 'wanted') {
+      return { wanted: await this.#callService(device, 0, (services) => services.wanted(device)) };
+    }
     if (request.kind !== 'file') {
-      return { firmware: await this.#run(device, 0, (services) => services.firmware(device)) };
+      return { firmware: await this.#callService(device, 0, (services) => services.firmware(device)) };
     }
     const { ticket, offset, length } = request;
-    checkLength(length, Math.min(bytesMax, partBytesMax));
-    return { part: await this.#run(device, length, (services) => services.file(device, { ticket, offset, length })) };
+    checkLength(length, Math.min(bytesMax, chunkBytesMax));
+    return {
+      part: await this.#callService(device, length, (services) => services.file(device, { ticket, offset, length })),
+    };
   }
 
   async #provision(
@@ -91,10 +95,12 @@ export class ServiceRequestHandler {
     { pass }: DeviceClient,
   ): Promise<DirectoryAnswer> {
     // Only a client that has logged in with the shared secret of its product gets this function from its login.
-    const enrol = pass?.enrol;
-    if (enrol === undefined) throw new ClusterError('unauthorized', 'log in with the secret of the product first');
-    const secret = await this.#limiter.run(orderKeyOf(device), responseBytesMin, () =>
-      enrol(refToName(device), secretName),
+    const issueSecret = pass?.enrol;
+    if (issueSecret === undefined) {
+      throw new ClusterError('unauthorized', 'log in with the secret of the product first');
+    }
+    const secret = await this.#limiter.run(orderKeyOf(device), reservedBytesMin, () =>
+      issueSecret(refToName(device), secretName),
     );
     return { issued: { [secretName]: secret } };
   }
@@ -110,28 +116,33 @@ export class ServiceRequestHandler {
       return undefined;
     };
     const [desired, firmware] = await Promise.all([
-      this.#run(device, 0, (services) => services.wanted(device)).catch(skip),
-      this.#run(device, 0, (services) => services.firmware(device)).catch(skip),
+      this.#callService(device, 0, (services) => services.wanted(device)).catch(skip),
+      this.#callService(device, 0, (services) => services.firmware(device)).catch(skip),
     ]);
     return { wanted: desired, firmware };
   }
 
-  /** Reads a range of the file of the pending update, in service calls of at most `partBytesMax` each. */
+  /** Reads a range of the file of the pending update, in service calls of at most `chunkBytesMax` each. */
   async #readFirmware(device: DeviceRef, request: RequestOfKind<'firmware-part'>, bytesMax: number): Promise<FilePart> {
-    const order = await this.#run(device, 0, (services) => services.firmware(device));
-    if (order === undefined) throw new ClusterError('not-found', 'the device has no open update');
-    const { ticket, size: fileBytes } = order;
-    const { offset, length: requested = fileBytes, title = order.title, version = order.version } = request;
-    if (title !== order.title || version !== order.version) {
+    const pendingUpdate = await this.#callService(device, 0, (services) => services.firmware(device));
+    if (pendingUpdate === undefined) throw new ClusterError('not-found', 'the device has no open update');
+    const { ticket, size: fileBytes } = pendingUpdate;
+    const {
+      offset,
+      length: requested = fileBytes,
+      title = pendingUpdate.title,
+      version = pendingUpdate.version,
+    } = request;
+    if (title !== pendingUpdate.title || version !== pendingUpdate.version) {
       throw new ClusterError('invalid-value', 'the open update has another title or version');
     }
     const length = Math.min(requested, fileBytes - offset);
     if (length <= 0) return { bytes: emptyBytes, offset, fileBytes };
-    checkLength(length, Math.min(bytesMax, wholeBytesMax));
-    return this.#run(device, length, async (services) => {
+    checkLength(length, Math.min(bytesMax, firmwareBytesMax));
+    return this.#callService(device, length, async (services) => {
       const bytes = new Uint8Array(length);
-      for (let readBytes = 0; readBytes < length; readBytes += partBytesMax) {
-        const range = { ticket, offset: offset + readBytes, length: Math.min(partBytesMax, length - readBytes) };
+      for (let readBytes = 0; readBytes < length; readBytes += chunkBytesMax) {
+        const range = { ticket, offset: offset + readBytes, length: Math.min(chunkBytesMax, length - readBytes) };
         const part = await services.file(device, range);
         if (part.bytes.length !== range.length) throw new ClusterError('damaged', 'the file is not that of the update');
         bytes.set(part.bytes, readBytes);
@@ -141,12 +152,14 @@ export class ServiceRequestHandler {
   }
 
   /**
-   * Calls a service through the limiter. `bytes` is the size of the file chunk in the response, or 0 if there is none.
+   * Calls a service through the limiter. `chunkBytes` is the size of the file chunk in the response, or 0 if there is none.
    */
-  #run<T>(device: DeviceRef, bytes: number, work: (services: DeviceServices) => Promise<T>): Promise<T> {
-    this.#loading ??= this.#deps.load().then((parts) => Object.assign({ ...defaultServices }, ...parts));
+  #callService<T>(device: DeviceRef, chunkBytes: number, work: (services: DeviceServices) => Promise<T>): Promise<T> {
+    this.#loading ??= this.#deps
+      .load()
+      .then((implementations) => Object.assign({ ...defaultServices }, ...implementations));
     const loading = this.#loading;
-    return this.#limiter.run(orderKeyOf(device), Math.max(bytes, responseBytesMin), () => loading.then(work));
+    return this.#limiter.run(orderKeyOf(device), Math.max(chunkBytes, reservedBytesMin), () => loading.then(work));
   }
 }
 

@@ -31,38 +31,40 @@ export class TenantProtocol implements DeviceProtocol {
    * by the client object, so they must always get the same proxy. Undefined if only JSON is wrapped, which needs no
    * proxy.
    */
-  readonly #views: WeakMap<DeviceClient, DeviceClient> | undefined;
+  readonly #proxies: WeakMap<DeviceClient, DeviceClient> | undefined;
 
   constructor({ forTenants = [] }: Pick<DeviceProtocol, 'forTenants'>) {
     const hasOthers = forTenants.length > 0;
-    this.#inner = hasOthers ? new CombinedProtocol([createFirstJson(forTenants), ...forTenants]) : new JsonProtocol();
-    this.#views = hasOthers ? new WeakMap() : undefined;
+    this.#inner = hasOthers
+      ? new CombinedProtocol([createPriorityJsonProtocol(forTenants), ...forTenants])
+      : new JsonProtocol();
+    this.#proxies = hasOthers ? new WeakMap() : undefined;
     this.name = this.#inner.name;
   }
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
-    return toClusterDecoded(this.#inner.decode(message, this.#viewOf(client)), client);
+    return toClusterDecoded(this.#inner.decode(message, this.#proxyOf(client)), client);
   }
 
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
-    const device = this.#inner.findCommandTarget(filter, this.#viewOf(client));
+    const device = this.#inner.findCommandTarget(filter, this.#proxyOf(client));
     return device && toClusterRef(device, client);
   }
 
   grantsFilter(filter: string, client: DeviceClient): boolean {
-    return this.#inner.grantsFilter?.(filter, this.#viewOf(client)) === true;
+    return this.#inner.grantsFilter?.(filter, this.#proxyOf(client)) === true;
   }
 
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
     const via = command.via && toTenantLocalRef(command.via);
-    return this.#inner.encode(toTenantLocalRef(device), { ...command, via }, client && this.#viewOf(client));
+    return this.#inner.encode(toTenantLocalRef(device), { ...command, via }, client && this.#proxyOf(client));
   }
 
-  #viewOf(client: DeviceClient): DeviceClient {
-    if (this.#views === undefined) return client;
-    let view = this.#views.get(client);
-    if (view === undefined) this.#views.set(client, (view = toTenantClient(client)));
-    return view;
+  #proxyOf(client: DeviceClient): DeviceClient {
+    if (this.#proxies === undefined) return client;
+    let proxy = this.#proxies.get(client);
+    if (proxy === undefined) this.#proxies.set(client, (proxy = toTenantClient(client)));
+    return proxy;
   }
 }
 
@@ -74,7 +76,7 @@ export class TenantProtocol implements DeviceProtocol {
  * read as the commands of the device `plug` of the product `cmnd`. So a filter of three levels is left to another
  * protocol if that one recognizes and grants it.
  */
-function createFirstJson(others: readonly DeviceProtocol[]): DeviceProtocol {
+function createPriorityJsonProtocol(others: readonly DeviceProtocol[]): DeviceProtocol {
   const json = new JsonProtocol();
   const isClaimedByOthers = (filter: string, client: DeviceClient): boolean =>
     filter.split('/').length === 3 &&

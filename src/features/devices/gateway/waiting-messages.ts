@@ -1,7 +1,7 @@
 /**
  * Keeps the messages of one gateway client in order while one of them waits, for example for a login or a directory
  * lookup. The queue is a promise chain: the caller chains the handling of each later message to `tail`, and passes the
- * resulting promise to `hold`. This class counts those promises, so that the caller can refuse messages when too many
+ * resulting promise to `track`. This class counts those promises, so that the caller can refuse messages when too many
  * are waiting.
  */
 export class WaitingMessages {
@@ -13,7 +13,7 @@ export class WaitingMessages {
 
   /** True once so many messages are queued that `waitingBytesMax` applies. A shorter queue has no size limit. */
   get isCrowded(): boolean {
-    return this.#count >= waitingMax;
+    return this.#count >= crowdedCountMin;
   }
 
   /** True if no further message may be queued. */
@@ -37,8 +37,8 @@ export class WaitingMessages {
    * Counts `work` as queued until it settles, and makes it the new `tail`. `messageBytes` is the size of the message
    * that stays in memory meanwhile. It is omitted for work that stores no copy of a message, such as a lookup.
    */
-  hold<T>(work: Promise<T>, messageBytes?: number): Promise<T> {
-    const bytes = messageBytes === undefined ? 0 : messageBytes + waitingCostBytes;
+  track<T>(work: Promise<T>, messageBytes?: number): Promise<T> {
+    const bytes = messageBytes === undefined ? 0 : messageBytes + messageOverheadBytes;
     this.#count += 1;
     this.#bytes += bytes;
     const tail = work.finally(() => {
@@ -55,8 +55,8 @@ export class WaitingMessages {
  * Number of queued messages from which more are accepted only up to `waitingBytesMax`. The node's MQTT broker stops
  * reading from a client before this many of its messages are pending, so MQTT clients never reach the limit.
  */
-const waitingMax = 128;
+const crowdedCountMin = 128;
 const waitingBytesMax = 1_048_576;
 /** Approximate memory of a queued message, excluding its topic and payload. */
-const waitingCostBytes = 1024;
+const messageOverheadBytes = 1024;
 const bytesPerCallbackMax = 16_384;

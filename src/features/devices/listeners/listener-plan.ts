@@ -62,16 +62,19 @@ const serverTls = fields({ ...serverTlsFields.shape, ...certificateFields.shape 
 export function planListener(rawOptions: DeviceListenerOptions): ListenerPlan {
   checkObject('the options of a listener', "give an object, such as { listen: 'tcp://127.0.0.1:7000' }", rawOptions);
   const { kind, ...endpoint } = readUrl(rawOptions);
-  const of = `a listener for ${endpoint.scheme}://`;
+  const errorSubject = `a listener for ${endpoint.scheme}://`;
   const tls = endpoint.isSecure ? { tls: rawOptions.connect === undefined ? serverTls : clientTls } : {};
   // `read` validates an object against a schema. The first call uses the schema of this transport, only to reject the
   // options of other transports. The second one parses the values into the type that all listeners share.
-  read(fields({ ...commonFields.shape, ...transportShapes[kind], ...tls }), rawOptions, { of });
-  const options: ListenerSettings = read(listenerFields, rawOptions, { of, withoutDefaults: true });
+  read(fields({ ...commonFields.shape, ...transportShapes[kind], ...tls }), rawOptions, { ownerName: errorSubject });
+  const options: ListenerSettings = read(listenerFields, rawOptions, {
+    ownerName: errorSubject,
+    withoutDefaults: true,
+  });
   // Only validates the name.
   if (options.device !== undefined) toDevice('option device', options.device);
   const plan = { options, ...endpoint, ...planProtocolAndTransport(kind, options) };
-  checkLogins(plan);
+  checkAuthentication(plan);
   if (options.listen !== undefined) checkExposure(plan);
   return plan;
 }
@@ -184,7 +187,7 @@ function planTransport(
   // A protocol that has `filters` works with MQTT-style topics. Over TCP each of its messages is a line of text, so the
   // default is to split at line breaks. Any other protocol must be given a framing.
   const framing = options.frame ?? protocol.frame ?? (protocol.filters === undefined ? {} : { delimiter: '\n' });
-  return { kind, framing: read(framingField, framing, { of: 'a listener', path: ['frame'] }) };
+  return { kind, framing: read(framingField, framing, { ownerName: 'a listener', path: ['frame'] }) };
 }
 
 /** Adds the topic on which a Sparkplug primary host publishes its own state, unless a filter already covers it. */
@@ -195,7 +198,7 @@ function withHostState(filters: readonly string[], { hostState }: DeviceProtocol
 }
 
 /** Throws if the chosen way of authenticating is impossible on the transport. */
-function checkLogins({ options, protocol, scheme, transport: { kind } }: ListenerPlan): void {
+function checkAuthentication({ options, protocol, scheme, transport: { kind } }: ListenerPlan): void {
   if (protocol.needsLogin === true && ['http', 'coap', 'mqtt-client'].includes(kind)) {
     throw new ClusterError(
       'invalid-options',

@@ -56,10 +56,10 @@ export function runListener(
   initialDocument: ResourceDocument,
 ): Promise<RunningResource> {
   const start = (document: ResourceDocument): Promise<RunningResource> => runOnNode(node, resources, document);
-  const directory = isSupervised() ? process.env['SCALEBUS_PROCESS_SOCKETS'] : undefined;
-  return directory === undefined
+  const sharedDirectory = isSupervised() ? process.env['SCALEBUS_PROCESS_SOCKETS'] : undefined;
+  return sharedDirectory === undefined
     ? start(initialDocument)
-    : runInOneProcess(node.parts, initialDocument, { folder: directory, needsLock: isConnectionless, start });
+    : runInOneProcess(node.parts, initialDocument, { folder: sharedDirectory, needsLock: isConnectionless, start });
 }
 
 /**
@@ -123,7 +123,7 @@ async function documentToOptions(
   variables?: Variables,
 ): Promise<DeviceListenerOptions> {
   const { codeKey } = resources;
-  const { texts, files } = document;
+  const { texts: writtenValues, files } = document;
   const parsed = readFields(document, variables);
   const options: Record<string, unknown> = { ...parsed };
   options['protocol'] =
@@ -131,13 +131,13 @@ async function documentToOptions(
     // A Modbus listener (`registers`) derives its own protocol, so it does not get the default one.
     (parsed.registers === undefined ? resources.protocol : undefined);
   // With `authenticate: !file login.js`, the written value is the name of an attached file, so the hook is a module.
-  if (files.has(String(readAnySpelling(texts, 'authenticate')))) {
+  if (files.has(String(readAnySpelling(writtenValues, 'authenticate')))) {
     options['authenticate'] = readField(await importCode(document, 'authenticate', codeKey), 'authenticate');
     if (options['authenticate'] === undefined) {
       throw new ClusterError('invalid-options', 'authenticate: the module must export it');
     }
   }
   // Trailing whitespace in a file is not part of the password.
-  if (files.has(String(readAnySpelling(texts, 'password')))) options['password'] = parsed.password?.trimEnd();
+  if (files.has(String(readAnySpelling(writtenValues, 'password')))) options['password'] = parsed.password?.trimEnd();
   return Object.fromEntries(Object.entries(withoutUndefined(options)));
 }

@@ -44,10 +44,10 @@ export interface Claim {
 }
 
 /** `stale`: the claim is out of date. `superseded`: the device has a newer connection at another node. */
-export type Ruling = 'accepted' | 'stale' | 'superseded';
+export type ClaimVerdict = 'accepted' | 'stale' | 'superseded';
 
 /** Decides whether a claim replaces the current one. `isLive` returns whether the node of a claim is still a member. */
-export function judgeClaim(current: Claim | undefined, claim: Claim, isLive: (claim: Claim) => boolean): Ruling {
+export function judgeClaim(current: Claim | undefined, claim: Claim, isLive: (claim: Claim) => boolean): ClaimVerdict {
   if (current === undefined) return 'accepted';
   if (current.node === claim.node) {
     const isNewer = claim.epoch === current.epoch ? claim.version > current.version : claim.epoch > current.epoch;
@@ -120,7 +120,7 @@ function toOdd(version: number): number {
  * Issues claim versions: the wall time in microseconds, but higher than every version seen. A slow clock therefore
  * cannot make a new connection look old.
  */
-export class Versions {
+export class ClaimVersions {
   #last = 0;
 
   /** The highest version that was issued or seen. */
@@ -142,7 +142,7 @@ export class Versions {
    * Records a version that another node has issued. Versions arrive in bus events, which an application can also
    * publish with any number. One near the limit of safe integers is ignored, because `next` could not count on from it.
    */
-  see(version: number): void {
+  observe(version: number): void {
     if (Number.isInteger(version) && version < 2 ** 52) this.#last = Math.max(this.#last, version);
   }
 }

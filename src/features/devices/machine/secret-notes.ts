@@ -38,7 +38,7 @@ interface SecretNote {
   readonly old?: readonly OldSecret[];
   /**
    * Set on a provisioned secret until the first login with it. It records the device's online state at the time of
-   * issue, against which `findEnrolRefusal` detects a later login.
+   * issue, against which `findProvisioningRefusal` detects a later login.
    */
   readonly unused?: { readonly version: number; readonly wasOnline: boolean };
 }
@@ -68,7 +68,7 @@ const noteSuffix = '\0note';
 
 /** Returns all secrets after a change, or the reason for refusing the change. */
 export function changeSecrets(record: SecretRecord, change: SecretChange): SecretMap | string {
-  const { entry, claim } = record;
+  const { entry, claim: connectionState } = record;
   if (entry === undefined) return 'it is not in the directory';
   const { secrets = {} } = entry;
   const { name, secret } = change;
@@ -82,14 +82,14 @@ export function changeSecrets(record: SecretRecord, change: SecretChange): Secre
   if (change.kind === 'rotate') return rotateAll(secrets, change);
   // What remains is `issue`. A repeated request with the same secret changes nothing.
   if (note?.secret === secret) return secrets;
-  const unused = { version: claim?.version ?? 0, wasOnline: claim?.session !== undefined };
+  const unused = { version: connectionState?.version ?? 0, wasOnline: connectionState?.session !== undefined };
   // Start from an empty map, which drops earlier unused secrets. Otherwise someone who knows the product's secret could
   // request a password and also a token, and keep one of them valid after the real device has been provisioned.
-  return findEnrolRefusal(record) ?? withNote({}, name, { secret, sinceMs: change.nowMs, unused });
+  return findProvisioningRefusal(record) ?? withNote({}, name, { secret, sinceMs: change.nowMs, unused });
 }
 
 /** Returns the reason why a device cannot be provisioned with the secret of its product, or `undefined` if it can. */
-export function findEnrolRefusal({ entry = {}, claim }: SecretRecord): string | undefined {
+export function findProvisioningRefusal({ entry = {}, claim: connectionState }: SecretRecord): string | undefined {
   if (entry.disabled === true) return 'it is disabled';
   if (entry.parent !== undefined) return 'it sits behind a parent';
   const { secrets = {} } = entry;
@@ -98,14 +98,14 @@ export function findEnrolRefusal({ entry = {}, claim }: SecretRecord): string | 
     // A node of an older release admits a login without clearing `unused`. So the secret also counts as used if the
     // device's online state has changed since it was issued. If the device was online at that time, its disconnect
     // changes the state too, so only a new connection counts.
-    const currentVersion = unused?.wasOnline === true ? claim?.session : claim?.version;
+    const currentVersion = unused?.wasOnline === true ? connectionState?.session : connectionState?.version;
     return unused !== undefined && (currentVersion ?? 0) <= unused.version;
   };
   return Object.keys(withoutNotes(secrets)).every(isUnused) ? undefined : 'it has a secret of its own';
 }
 
 /** The result of a successful check of a login's secret. */
-export interface Proof {
+export interface VerifiedSecret {
   /** When the secret was issued. Undefined if that is unknown, or if no secret name was given. */
   readonly sinceMs: number | undefined;
   /** Set if the login used an old secret. */
@@ -119,12 +119,12 @@ export interface Proof {
  * a set of secrets. It is called with the current secrets, and then once for each old secret that is still valid, which
  * takes the place of the secret that replaced it. `name` is the secret that `verify` reads, if it reads only one.
  */
-export function findProof(
+export function verifyLoginSecret(
   secrets: SecretMap,
   verify: (secrets: SecretMap) => boolean,
   name: string | undefined,
   nowMs: number,
-): Proof | undefined {
+): VerifiedSecret | undefined {
   const currentSecrets = withoutNotes(secrets);
   const names = name === undefined ? Object.keys(currentSecrets) : [name];
   if (verify(currentSecrets)) {
@@ -181,15 +181,15 @@ function rotate(secrets: SecretMap, change: SecretChange & { readonly kind: 'rot
   if (overlap.sinceMs <= sinceMs) return 'its secret has just been changed: try again';
   // When the new overlap ends, all clients with an earlier secret are disconnected, including those of previous
   // rotations. No previous overlap may therefore last longer than the new one.
-  const earlier = listOldSecrets(secrets, name, nowMs)
+  const stillValidSecrets = listOldSecrets(secrets, name, nowMs)
     .filter((old) => old.secret !== secret && nowMs < overlap.untilMs)
     .map((old) =>
       old.overlap.untilMs > overlap.untilMs ? { secret: old.secret, sinceMs: old.sinceMs, overlap } : old,
     );
-  if (earlier.length >= oldSecretsMax) {
+  if (stillValidSecrets.length >= oldSecretsMax) {
     return `${oldSecretsMax} old secrets still count: wait, or rotate without an overlap`;
   }
-  const old = [...earlier, { secret: currentSecret, sinceMs, overlap }].filter(
+  const old = [...stillValidSecrets, { secret: currentSecret, sinceMs, overlap }].filter(
     (oldSecret) => nowMs < oldSecret.overlap.untilMs,
   );
   return withNote(secrets, name, { secret, sinceMs: overlap.sinceMs, old });

@@ -13,7 +13,7 @@ const outageStartToleranceMs = 15_000;
  * own: the time to reconnect after outages, and the time in which logins were backlogged. Without a limit, recurring
  * outages or backlogs would keep a dead device online forever.
  */
-const graceMsMax = 300_000;
+const extensionMsMax = 300_000;
 /** Max stored spans. Older outages are forgotten, and no longer extend timeouts. */
 const spansMax = 100;
 
@@ -28,7 +28,7 @@ export class UptimeSpans {
   /** The known uptime, sorted and without overlaps. */
   spans: readonly Span[] = [];
   /** The intervals in which every listening node had a backlog of logins, so that devices could not connect. */
-  #loginQueueSpans: readonly Span[] = [];
+  #loginBacklogSpans: readonly Span[] = [];
   readonly #startMs: number;
 
   /** `startMs` is when this node began to record uptime. */
@@ -45,8 +45,8 @@ export class UptimeSpans {
   }
 
   /** Records an interval in which logins were queued, so that disconnected devices could not connect. */
-  addQueue(span: Span): void {
-    this.#loginQueueSpans = merge([...this.#loginQueueSpans, span]);
+  addLoginBacklog(span: Span): void {
+    this.#loginBacklogSpans = merge([...this.#loginBacklogSpans, span]);
   }
 
   /**
@@ -61,9 +61,9 @@ export class UptimeSpans {
     const endMs = this.#addOutages(sinceMs, dueMs, nowMs);
     if (!needsLogin && endMs === dueMs) return endMs;
     let queuedMs = 0;
-    for (const [fromMs, toMs] of this.#loginQueueSpans) {
+    for (const [fromMs, toMs] of this.#loginBacklogSpans) {
       if (fromMs >= endMs + queuedMs) break;
-      queuedMs = Math.min(graceMsMax, queuedMs + Math.max(0, toMs - Math.max(fromMs, sinceMs)));
+      queuedMs = Math.min(extensionMsMax, queuedMs + Math.max(0, toMs - Math.max(fromMs, sinceMs)));
     }
     // The added time can reach into a later outage.
     return Math.max(endMs + queuedMs, this.#addOutages(sinceMs, dueMs + queuedMs, nowMs));
@@ -76,7 +76,7 @@ export class UptimeSpans {
     // The timeout began before any recorded uptime, as after an upgrade. The length of that outage is unknown, so only
     // grant the reconnect period after it.
     let endMs = sinceMs < Math.min(firstMs, this.#startMs) ? Math.max(dueMs, firstMs + reconnectGraceMs) : dueMs;
-    let endMsMax = endMs + graceMsMax;
+    let endMsMax = endMs + extensionMsMax;
     for (const [index, [, outageStartMs]] of spans.entries()) {
       if (outageStartMs >= endMs) break;
       const outageEndMs = spans[index + 1]?.[0] ?? nowMs;

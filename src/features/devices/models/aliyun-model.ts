@@ -56,7 +56,7 @@ function* readMember(field: DocumentField): Sliced<ValueModel> {
 function* readType(field: DocumentField): Sliced<ValueModel> {
   const type = field
     .at('type')
-    .word(['int', 'long', 'float', 'double', 'text', 'date', 'bool', 'enum', 'struct', 'array']);
+    .oneOf(['int', 'long', 'float', 'double', 'text', 'date', 'bool', 'enum', 'struct', 'array']);
   const specs = field.at('specs');
   if (type === 'date') return { type: 'time' };
   // Aliyun devices send and expect booleans as 0 and 1.

@@ -15,7 +15,7 @@ type Settings = Readonly<Record<string, unknown>>;
 export function checkSettings(product: ProductModel | undefined, settings: Settings): Settings {
   const models = product?.settings;
   if (models === undefined) return settings;
-  // `true` selects the strict check that commands get. The first error is left in `check.why`.
+  // `true` selects the strict check that commands get. The first error is left in `check.firstError`.
   const check = new ValueCheck(true);
   const typed = Object.entries(settings).map(([name, value]) => {
     // An empty string removes a setting, even one that was set before the product declared its settings.
@@ -29,7 +29,7 @@ export function checkSettings(product: ProductModel | undefined, settings: Setti
     }
     return [name, check.value(`setting ${name}`, fromString(name, value, model), model)] as const;
   });
-  if (check.why !== undefined) throw new ClusterError('invalid-value', check.why);
+  if (check.firstError !== undefined) throw new ClusterError('invalid-value', check.firstError);
   return Object.fromEntries(typed);
 }
 

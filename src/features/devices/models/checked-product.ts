@@ -16,12 +16,12 @@ export interface ProductDeps {
 }
 
 /** What a product counts: invalid messages, fields or events that its model does not list, and refused commands. */
-type Finding = 'invalid' | 'unknown' | 'commandsRefused';
+type CounterName = 'invalid' | 'unknown' | 'commandsRefused';
 
 /** The name of the built-in command, event and property that firmware updates use. A model need not list them. */
-const firmware = 'firmware';
+const firmwareName = 'firmware';
 const firmwareAttributePattern = /^fw_(?:title|version|tag|size|checksum|checksum_algorithm)$/;
-const anything: ValueModel = { type: 'any' };
+const anyValueModel: ValueModel = { type: 'any' };
 
 /**
  * A product (a kind of device) at run time. It validates the reports, events and commands of its devices against its
@@ -34,9 +34,9 @@ export class CheckedProduct implements Product {
   readonly provisioning: Provisioning | undefined;
   readonly findTime: Product['findTime'];
   readonly #deps: ProductDeps;
-  readonly #properties: ValueModel;
+  readonly #propertiesModel: ValueModel;
   /** Counters are created on first use, so a product without errors has no time series. */
-  readonly #counters: Partial<Record<Finding, Counter>> = {};
+  readonly #counters: Partial<Record<CounterName, Counter>> = {};
 
   constructor(model: ProductModel, deps: ProductDeps) {
     this.model = model;
@@ -45,9 +45,9 @@ export class CheckedProduct implements Product {
     this.#deps = deps;
     const fields = model.properties && {
       ...model.properties,
-      [firmware]: findOwn(model.properties, firmware) ?? anything,
+      [firmwareName]: findOwn(model.properties, firmwareName) ?? anyValueModel,
     };
-    this.#properties = { type: 'object', ...(fields && { fields }) };
+    this.#propertiesModel = { type: 'object', ...(fields && { fields }) };
   }
 
   checkReport(
@@ -57,21 +57,23 @@ export class CheckedProduct implements Product {
     // A `ValueCheck` does not throw, but collects its findings. The first argument is `isCommand`: commands are checked
     // strictly, whereas a device may send `null` and fields that the model does not list.
     const check = new ValueCheck(false, isPartial);
-    return this.#toResult(check.fields(properties, this.#properties), check);
+    return this.#toResult(check.fields(properties, this.#propertiesModel), check);
   }
 
   checkEvent(event: string, data: unknown): Checked<unknown> {
     const check = new ValueCheck(false);
     const eventModel = findOwn(this.model.events, event);
-    if (eventModel === undefined && this.model.events !== undefined && event !== firmware) check.unknown += 1;
+    if (eventModel === undefined && this.model.events !== undefined && event !== firmwareName) {
+      check.unknownFieldCount += 1;
+    }
     return this.#toResult(eventModel?.data === undefined ? data : check.value(event, data, eventModel.data), check);
   }
 
   checkCommand(name: string, input: unknown): Checked<unknown> {
     const check = new ValueCheck(true);
     const value = this.#checkInput(name, input, check);
-    if (check.why !== undefined) this.#count('commandsRefused', 1);
-    return { value, why: check.why, isRefused: check.why !== undefined };
+    if (check.firstError !== undefined) this.#count('commandsRefused', 1);
+    return { value, why: check.firstError, isRefused: check.firstError !== undefined };
   }
 
   #checkInput(name: string, input: unknown, check: ValueCheck): unknown {
@@ -82,7 +84,9 @@ export class CheckedProduct implements Product {
     if (command !== undefined) return command.input === undefined ? input : check.value('input', input, command.input);
     if (name === 'read') return properties === undefined ? input : this.#checkRead(input, check);
     if (name === 'write') return properties === undefined ? input : this.#checkWrite(input, check);
-    if (commands !== undefined && name !== firmware) check.why = this.#describeMissing('command', name, commands);
+    if (commands !== undefined && name !== firmwareName) {
+      check.firstError = this.#describeMissing('command', name, commands);
+    }
     return input;
   }
 
@@ -91,9 +95,9 @@ export class CheckedProduct implements Product {
     const { properties = {} } = this.model;
     const names: unknown[] = [input ?? Object.keys(properties)].flat();
     for (const name of names) {
-      if (typeof name !== 'string') check.why ??= 'the input of read is a list of property names';
-      else if (!Object.hasOwn(properties, name) && name !== firmware) {
-        check.why ??= this.#describeMissing('property', name, properties);
+      if (typeof name !== 'string') check.firstError ??= 'the input of read is a list of property names';
+      else if (!Object.hasOwn(properties, name) && name !== firmwareName) {
+        check.firstError ??= this.#describeMissing('property', name, properties);
       }
     }
     return names;
@@ -102,7 +106,7 @@ export class CheckedProduct implements Product {
   #checkWrite(input: unknown, check: ValueCheck): unknown {
     const { properties = {} } = this.model;
     if (!isRecord(input) || Object.keys(input).length === 0) {
-      check.why = 'the input of write is an object with at least one property';
+      check.firstError = 'the input of write is an object with at least one property';
       return input;
     }
     // A firmware update is announced to ThingsBoard devices by writing `fw_…` attributes, which a model need not list.
@@ -111,17 +115,17 @@ export class CheckedProduct implements Product {
     }
     for (const name of Object.keys(input)) {
       const property = findOwn(properties, name);
-      if (property === undefined) check.why ??= this.#describeMissing('property', name, properties);
-      else if (property.write !== true) check.why ??= `${name} is read-only; its model needs write: true`;
+      if (property === undefined) check.firstError ??= this.#describeMissing('property', name, properties);
+      else if (property.write !== true) check.firstError ??= `${name} is read-only; its model needs write: true`;
     }
-    return check.fields(input, this.#properties);
+    return check.fields(input, this.#propertiesModel);
   }
 
   #describeMissing(what: string, name: string, members: Readonly<Record<string, unknown>>): string {
     return `product ${this.model.name} has no ${what} ${describeGiven(name)}; ${listNames(members)}`;
   }
 
-  #toResult<T>(value: T, { why, unknown }: ValueCheck): Checked<T> {
+  #toResult<T>(value: T, { firstError: why, unknownFieldCount: unknown }: ValueCheck): Checked<T> {
     if (unknown > 0) this.#count('unknown', unknown);
     if (why === undefined) return { value, why, isRefused: false };
     const isRefused = this.model.ifInvalid === 'refuse';
@@ -134,7 +138,7 @@ export class CheckedProduct implements Product {
     return { value, why, isRefused };
   }
 
-  #count(event: Finding, count: number): void {
+  #count(event: CounterName, count: number): void {
     this.#counters[event] ??= deviceMetrics.productEvents.in(this.#deps.metrics, { product: this.model.name, event });
     this.#counters[event].add(count);
   }

@@ -20,9 +20,9 @@ const commonTimeFields = ['ts', 'time', 'timestamp', 'timeMs', 'datetime'];
 export function createTimeFinder({ timeField, timeZone = 'UTC' }: ProductPolicy): Product['findTime'] {
   if (timeField === undefined) return undefined;
   const offsetAt = zoneToOffsets(timeZone);
-  return (values, fromLocal) => {
+  return (values, localToUtc) => {
     const value = readField(values, timeField) ?? undefined;
-    return value === undefined ? undefined : (findTime(value, offsetAt, fromLocal) ?? Number.NaN);
+    return value === undefined ? undefined : (findTime(value, offsetAt, localToUtc) ?? Number.NaN);
   };
 }
 
@@ -34,19 +34,21 @@ export function findTimeField(properties: Readonly<Record<string, unknown>>): st
 /**
  * Parses a timestamp, and returns `undefined` if the value is none.
  * - A `Date` or an ISO 8601 string gives milliseconds since 1970. A string without an offset is a local time, which
- *   `fromLocal` converts to UTC. `offsetAt` returns the UTC offset of the local time zone at a given time.
+ *   `localToUtc` converts to UTC. `offsetAt` returns the UTC offset of the local time zone at a given time.
  * - A number stays in its unit, which can be anything from seconds to nanoseconds since 1970. The gateway later infers
  *   the unit from the magnitude, and reports an implausible value.
  */
-export function findTime(value: unknown, offsetAt: Offsets = () => 0, fromLocal = toTimeInZone): number | undefined {
-  if (typeof value === 'object' && value !== null) return isDate(value) ? fromMs(value.getTime()) : undefined;
+export function findTime(value: unknown, offsetAt: Offsets = () => 0, localToUtc = toTimeInZone): number | undefined {
+  if (typeof value === 'object' && value !== null) return isDate(value) ? zeroIfClockUnset(value.getTime()) : undefined;
   const epoch = typeof value === 'bigint' ? Number(value) : findNumber(value);
   // A number below 1e12 is in seconds, so its fraction holds the milliseconds and must not be rounded away.
   if (epoch !== undefined) return epoch < 1e12 ? epoch : Math.round(epoch);
-  const clockMs = typeof value === 'string' ? findIsoTimeMs(value) : undefined;
+  const parsedMs = typeof value === 'string' ? findIsoTimeMs(value) : undefined;
   // If the string has `Z` or an offset after the time, the parser has already converted it to UTC.
-  if (clockMs === undefined || /:\d\d(?:\.\d+)? ?[Z+-]/i.test(String(value))) return clockMs && fromMs(clockMs);
-  return fromMs(fromLocal(clockMs, offsetAt));
+  if (parsedMs === undefined || /:\d\d(?:\.\d+)? ?[Z+-]/i.test(String(value))) {
+    return parsedMs && zeroIfClockUnset(parsedMs);
+  }
+  return zeroIfClockUnset(localToUtc(parsedMs, offsetAt));
 }
 
 /**
@@ -54,6 +56,6 @@ export function findTime(value: unknown, offsetAt: Offsets = () => 0, fromLocal 
  * 2001), and the gateway would mistake it for a recent time in seconds. So it becomes 0, which is implausible in any
  * unit.
  */
-function fromMs(timeMs: number): number {
+function zeroIfClockUnset(timeMs: number): number {
   return timeMs < 1e12 ? 0 : timeMs;
 }

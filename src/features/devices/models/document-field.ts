@@ -46,14 +46,14 @@ export class DocumentField {
 
   /** Returns the child field with exactly this name. Its value is `undefined` if there is none. */
   at(name: string): DocumentField {
-    const [value, typed] = [this.value, this.#asWritten].map((container) =>
+    const [value, asWritten] = [this.value, this.#asWritten].map((container) =>
       isRecord(container) ? findOwn(container, name) : undefined,
     );
-    return new DocumentField(value, [...this.#path, name], typed);
+    return new DocumentField(value, [...this.#path, name], asWritten);
   }
 
   /** Like `at`, but also accepts the other spellings of a field name, such as `one-of` for `oneOf`. */
-  part(name: string): DocumentField {
+  atAnySpelling(name: string): DocumentField {
     return this.at((isRecord(this.value) ? findSpelling(name, Object.keys(this.value)) : undefined) ?? name);
   }
 
@@ -66,7 +66,7 @@ export class DocumentField {
     others?: readonly Other[],
   ): Omit<ResolvedShape<S>, Other>;
   fields(group: Group, others: readonly string[] = []): unknown {
-    const skipped = new Set(others.map((name) => this.part(name).#path.at(-1)));
+    const skipped = new Set(others.map((name) => this.atAnySpelling(name).#path.at(-1)));
     const entries = this.entries().filter(([name]) => !skipped.has(name));
     return this.#read(group, Object.fromEntries(entries.map(([name, field]) => [name, field.given?.value ?? null])));
   }
@@ -80,7 +80,7 @@ export class DocumentField {
     options: Pick<ReadOptions, 'variables' | 'variablePrefix'>,
   ): ResolvedShape<S>;
   secrets(group: Group, options: ReadOptions): unknown {
-    return this.#read(group, this.value, { ...options, hidesTexts: true });
+    return this.#read(group, this.value, { ...options, hidesMisplacedScalars: true });
   }
 
   /** Returns the fields of a map, or none if the map is missing. */
@@ -93,8 +93,8 @@ export class DocumentField {
   /** The items of a list. A single value counts as a list of one. */
   items(): readonly DocumentField[] {
     if (!Array.isArray(this.value)) return this.value === undefined ? [] : [this];
-    const typed: readonly unknown[] = Array.isArray(this.#asWritten) ? this.#asWritten : [];
-    return this.value.map((item, index) => new DocumentField(item, [...this.#path, index], typed[index]));
+    const itemsAsWritten: readonly unknown[] = Array.isArray(this.#asWritten) ? this.#asWritten : [];
+    return this.value.map((item, index) => new DocumentField(item, [...this.#path, index], itemsAsWritten[index]));
   }
 
   text(): string {
@@ -125,7 +125,7 @@ export class DocumentField {
   }
 
   /** Reads a string that must be one of `words`. */
-  word<const Word extends string>(words: readonly Word[]): Word {
+  oneOf<const Word extends string>(words: readonly Word[]): Word {
     return this.#read(choice(words, { expected: `one of ${words.join(', ')}` }));
   }
 
@@ -143,7 +143,7 @@ export class DocumentField {
   #read(field: Field, value: unknown = this.value ?? null, extraOptions?: ReadOptions): unknown {
     const errors: FieldError[] = [];
     const options = { from: 'file', allowsEmpty: true, ...extraOptions } as const;
-    const result = readValue(field, { value, typed: this.#asWritten, path: this.#path, options, faults: errors });
+    const result = readValue(field, { value, asWritten: this.#asWritten, path: this.#path, options, errors: errors });
     if (errors.length > 0) throw toError(errors.slice(0, 10));
     return result;
   }

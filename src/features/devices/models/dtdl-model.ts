@@ -88,7 +88,7 @@ class DtdlReader {
     if (!hasType(field, 'Enum')) throw field.at('@type').expected('Array, Enum, Map or Object');
     const values = yield* readEach(field.at('enumValues').items(), (item) => item.at('enumValue'));
     this.#stepsLeft -= values.length;
-    return field.at('valueSchema').word(['integer', 'string']) === 'integer'
+    return field.at('valueSchema').oneOf(['integer', 'string']) === 'integer'
       ? { type: 'integer', oneOf: yield* readEach(values, (value) => value.number()) }
       : { type: 'text', oneOf: yield* readEach(values, (value) => value.text()) };
   }

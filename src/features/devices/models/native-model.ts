@@ -16,10 +16,10 @@ import type { DocumentField } from './document-field.js';
  */
 export function* readNativeModel(root: DocumentField): Sliced<ThingModel & Pick<ProductModel, 'settings'>> {
   return withoutUndefined({
-    properties: yield* readMembers(root.part('properties'), readValue),
-    events: yield* readMembers(root.part('events'), readEvent),
-    commands: yield* readMembers(root.part('commands'), readCommand),
-    settings: yield* readMembers(root.part('settings'), readValue),
+    properties: yield* readMembers(root.atAnySpelling('properties'), readValue),
+    events: yield* readMembers(root.atAnySpelling('events'), readEvent),
+    commands: yield* readMembers(root.atAnySpelling('commands'), readCommand),
+    settings: yield* readMembers(root.atAnySpelling('settings'), readValue),
   });
 }
 
@@ -43,7 +43,7 @@ function* readMembers<T>(
 function* readEvent(field: DocumentField): Sliced<EventModel> {
   return withoutUndefined({
     ...field.fields(eventFields, ['data']),
-    data: yield* readOptionalValue(field.part('data')),
+    data: yield* readOptionalValue(field.atAnySpelling('data')),
   });
 }
 
@@ -51,15 +51,15 @@ function* readCommand(field: DocumentField): Sliced<CommandModel> {
   const plainFields = field.fields(commandFields, ['input', 'output']);
   return withoutUndefined({
     ...plainFields,
-    input: yield* readOptionalValue(field.part('input')),
-    output: yield* readOptionalValue(field.part('output')),
+    input: yield* readOptionalValue(field.atAnySpelling('input')),
+    output: yield* readOptionalValue(field.atAnySpelling('output')),
   });
 }
 
-const limits = ['min', 'max', 'lengthMax', 'oneOf', 'fields', 'items'];
+const constraintNames = ['min', 'max', 'lengthMax', 'oneOf', 'fields', 'items'];
 
 /** The constraints that a value of each type can have. */
-export const limitsOf: Readonly<Record<ValueModel['type'], readonly string[]>> = {
+export const constraintsByType: Readonly<Record<ValueModel['type'], readonly string[]>> = {
   number: ['min', 'max', 'oneOf'],
   integer: ['min', 'max', 'oneOf'],
   boolean: [],
@@ -76,7 +76,7 @@ function* readOptionalValue(field: DocumentField): Sliced<ValueModel | undefined
 
 /** Reads a value model in one of three forms: a type name, a map with `type`, or the fields of an object. */
 function* readValue(field: DocumentField): Sliced<ValueModel> {
-  if (!isRecord(field.value)) return { type: field.word(valueTypes) };
+  if (!isRecord(field.value)) return { type: field.oneOf(valueTypes) };
   // The field names of an object are user-defined, so only the exact spelling `type` marks a type.
   if (typeof field.at('type').value !== 'string') return yield* readFields(field);
   const { type, title, unit, lengthMax, write, required } = field.fields(valueFields, [
@@ -86,14 +86,14 @@ function* readValue(field: DocumentField): Sliced<ValueModel> {
     'fields',
     'items',
   ]);
-  for (const [name, limit] of field.entries()) {
-    const limitName = findSpelling(name, limits);
-    if (limitName !== undefined && !limitsOf[type].includes(limitName)) {
-      throw limit.error(`the type ${type} has no such field`);
+  for (const [name, constraint] of field.entries()) {
+    const constraintName = findSpelling(name, constraintNames);
+    if (constraintName !== undefined && !constraintsByType[type].includes(constraintName)) {
+      throw constraint.error(`the type ${type} has no such field`);
     }
   }
-  const oneOf = field.part('oneOf').given?.items();
-  if (oneOf?.length === 0) throw field.part('oneOf').error('give at least one choice');
+  const oneOf = field.atAnySpelling('oneOf').given?.items();
+  if (oneOf?.length === 0) throw field.atAnySpelling('oneOf').error('give at least one choice');
   return withoutUndefined({
     type,
     title,
@@ -101,8 +101,8 @@ function* readValue(field: DocumentField): Sliced<ValueModel> {
     ...readRange(field),
     lengthMax,
     oneOf: oneOf && (yield* readEach(oneOf, (item) => (type === 'text' ? item.text() : item.number()))),
-    fields: yield* readMembers(field.part('fields'), readValue),
-    items: yield* readOptionalValue(field.part('items')),
+    fields: yield* readMembers(field.atAnySpelling('fields'), readValue),
+    items: yield* readOptionalValue(field.atAnySpelling('items')),
     write,
     required,
   });
@@ -119,9 +119,9 @@ function* readFields(field: DocumentField): Sliced<ValueModel> {
 }
 
 export function readRange(field: DocumentField): Pick<ValueModel, 'min' | 'max'> {
-  const min = field.part('min').given?.number();
-  const max = field.part('max').given?.number();
-  if (min !== undefined && max !== undefined && max < min) throw field.part('max').expected(`at least ${min}`);
+  const min = field.atAnySpelling('min').given?.number();
+  const max = field.atAnySpelling('max').given?.number();
+  if (min !== undefined && max !== undefined && max < min) throw field.atAnySpelling('max').expected(`at least ${min}`);
   return withoutUndefined({ min, max });
 }
 

@@ -19,20 +19,20 @@ const membersPerSlice = 100;
  * is a model of another platform (DTDL, Aliyun or JetLinks), which is recognized by its shape. The generator yields
  * regularly, so that the caller can spread the work over time slices.
  *
- * `defaultName` is used if the document has no name. `typed` is the same document with each scalar as it was written
+ * `defaultName` is used if the document has no name. `asWritten` is the same document with each scalar as it was written
  * (`007`, not 7). Secrets may refer to `variables`. Throws `invalid-options`.
  */
 export function* readProductInSlices(
   document: unknown,
   defaultName: string,
-  typed?: unknown,
+  asWritten?: unknown,
   variables?: Variables,
 ): Sliced<ProductModel> {
-  const root = new DocumentField(document, [], typed);
+  const root = new DocumentField(document, [], asWritten);
   // A document with a `kind` is in the native format. Any other may be the model of another platform.
-  const foreign = root.part('kind').given === undefined ? yield* findForeignModel(root.items()) : undefined;
+  const foreign = root.atAnySpelling('kind').given === undefined ? yield* findForeignModel(root.items()) : undefined;
   if (foreign !== undefined) return { name: defaultName, ...foreign };
-  root.part('kind').given?.word(['product']);
+  root.atAnySpelling('kind').given?.oneOf(['product']);
   // Read the options that say how the product's devices are treated, such as `ifUnknown`. The listed fields are skipped
   // here, and read separately.
   const policy = root.fields(productFields, [
@@ -47,7 +47,7 @@ export function* readProductInSlices(
     'provisioning',
   ]);
   // `model` imports a model of another platform, whose members the native fields extend or override.
-  const imported = yield* readModelField(root.part('model'));
+  const imported = yield* readModelField(root.atAnySpelling('model'));
   const native = yield* joinSteps(readNativeModel(root), membersPerSlice);
   const model: ProductModel = withoutUndefined({
     name: findName(root) ?? defaultName,
@@ -58,12 +58,12 @@ export function* readProductInSlices(
     settings: native.settings,
   });
   // Called only to validate the field.
-  readProvisioning(root.part('provisioning'), model, variables);
+  readProvisioning(root.atAnySpelling('provisioning'), model, variables);
   return model;
 }
 
 function findName(root: DocumentField): string | undefined {
-  const field = root.part('name').given ?? root.part('product').given;
+  const field = root.atAnySpelling('name').given ?? root.atAnySpelling('product').given;
   if (field?.text().includes('/') === true) throw field.expected('a name without /');
   return field?.name();
 }

@@ -10,14 +10,14 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /**
  * Validates the values of one device message or command against the model of its product, and converts them to the
- * declared types, such as `'21.5'` to 21.5. It does not throw: the caller reads `why` and `unknown` afterwards. A value
+ * declared types, such as `'21.5'` to 21.5. It does not throw: the caller reads `firstError` and `unknownFieldCount` afterwards. A value
  * is copied only if something in it is converted.
  */
 export class ValueCheck {
   /** The first validation error. */
-  why: string | undefined;
+  firstError: string | undefined;
   /** The number of fields that are not in the model. */
-  unknown = 0;
+  unknownFieldCount = 0;
   readonly #isCommand: boolean;
   readonly #isPartial: boolean;
   readonly #path: (string | number)[] = [];
@@ -35,7 +35,7 @@ export class ValueCheck {
   value(name: string | number, value: unknown, model: ValueModel): unknown {
     if ((value === null || value === undefined) && !this.#isCommand) return value;
     this.#path.push(name);
-    if (this.#isCommand && model.write === false) this.why ??= `${this.#path.join('.')} is read-only`;
+    if (this.#isCommand && model.write === false) this.firstError ??= `${this.#path.join('.')} is read-only`;
     const result = this.#convert(value, model);
     if (model.oneOf?.some((choice) => choice === result) === false) {
       this.#fail(value, `not one of ${model.oneOf.slice(0, 20).join(', ')}`);
@@ -105,20 +105,20 @@ export class ValueCheck {
     if (!isRecord(object)) return this.#fail(value, 'not an object');
     for (const name in model.fields) {
       const isMissing = model.fields[name]?.required === true && (findOwn(object, name) ?? undefined) === undefined;
-      if (isMissing && !this.#isPartial) this.why ??= `${[...this.#path, name].join('.')} is missing`;
+      if (isMissing && !this.#isPartial) this.firstError ??= `${[...this.#path, name].join('.')} is missing`;
     }
     // A missing object was replaced by `{}` only to check its required fields, and is returned as it was.
     return object === value ? this.fields(object, model) : value;
   }
 
   #onUnknown(name: string, fields: Fields = {}): void {
-    if (!this.#isCommand) this.unknown += 1;
-    else this.why ??= `${this.#path.join('.')} has no field ${describeGiven(name)}; ${listNames(fields)}`;
+    if (!this.#isCommand) this.unknownFieldCount += 1;
+    else this.firstError ??= `${this.#path.join('.')} has no field ${describeGiven(name)}; ${listNames(fields)}`;
   }
 
   /** Records the error if it is the first one, and returns the value unchanged. */
   #fail(value: unknown, why: string): unknown {
-    this.why ??= `${this.#path.join('.').slice(0, 200)} is ${describeGiven(value)}, ${why}`;
+    this.firstError ??= `${this.#path.join('.').slice(0, 200)} is ${describeGiven(value)}, ${why}`;
     return value;
   }
 }

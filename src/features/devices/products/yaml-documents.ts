@@ -48,7 +48,7 @@ export function* readDocumentsInSlices<T>(
     }
     try {
       // The callback resolves `!file` references.
-      const { value, typed } = document.values((name) => contentOf(findOwn(files, name)));
+      const { value, asWritten: typed } = document.values((name) => contentOf(findOwn(files, name)));
       yield;
       if (value !== null) results.push(yield* read(value, typed));
     } catch (error) {
@@ -85,7 +85,7 @@ function locate(document: YamlDocument, error: unknown, base: readonly string[])
   return problems.map((problem: unknown) => {
     const path = [...base, ...[readField(problem, 'path') ?? []].flat()].map(String);
     while (path.length > 0 && !document.tree.hasIn(path)) path.pop();
-    const [{ line, column }, message] = [document.placeOf(path), readField(problem, 'message')];
+    const [{ line, column }, message] = [document.positionOf(path), readField(problem, 'message')];
     return { line, column, message: typeof message === 'string' ? message : withoutCode(errorText(error)) };
   });
 }

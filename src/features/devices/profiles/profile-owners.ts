@@ -17,57 +17,59 @@ import type { TopicTemplate } from './topic-template.js';
 export function profileToOwners(profile: Profile): readonly TopicOwner[] {
   const { topics, commands, ignore } = profile;
   // The patterns of all parents that the entries name.
-  const parents = new Set(
+  const parentPatterns = new Set(
     topics.flatMap((entry) => (entry.viaId === undefined ? [] : parentPattern(profile, entry.topic, entry.viaId))),
   );
   // If all entries name the same parent without variables, such as `zigbee2mqtt/bridge`, that parent may also publish
   // on the topics that do not mention it. The list has that one pattern, or is empty.
-  const bridge = parents.size === 1 ? [...parents].filter((parent) => !/[{*]/.test(parent)) : [];
+  const fixedParents = parentPatterns.size === 1 ? [...parentPatterns].filter((parent) => !/[{*]/.test(parent)) : [];
   // For a topic that names no parent: the product whose devices may publish on it on behalf of their children.
-  const parentProduct = profile.viaProduct ?? (parents.size === 0 ? undefined : (profile.product ?? '*'));
-  const ownerOfTopic = (topic: TopicTemplate): TopicOwner => {
+  const parentProduct = profile.viaProduct ?? (parentPatterns.size === 0 ? undefined : (profile.product ?? '*'));
+  const ownerFromTopicAlone = (topic: TopicTemplate): TopicOwner => {
     const device = `${productOf(profile, topic)}/${topic.names.includes('device') ? '{device}' : '*'}`;
-    const parent = topic.names.includes('via') ? [parentPattern(profile, topic, '{via}')] : bridge;
+    const parent = topic.names.includes('via') ? [parentPattern(profile, topic, '{via}')] : fixedParents;
     return {
       topic: topic.text,
       device,
-      senders: [device, ...parent].filter(isSpecific),
+      senders: [device, ...parent].filter(namesOneDevice),
       ...(parent.length === 0 && { parentProduct }),
     };
   };
   // A skipped entry has only a topic, and discards the messages that match it. Those without `{device}`, such as
   // `zigbee2mqtt/bridge/#`, do not say whose topics they cover.
-  const skippedEntries = topics.filter(({ isSkipped, topic }) => isSkipped && !topic.names.includes('device'));
+  const catchAllSkippedEntries = topics.filter(({ isSkipped, topic }) => isSkipped && !topic.names.includes('device'));
   const overlapsSkippedEntry = ({ topic }: Pick<TopicEntry, 'topic'>): boolean =>
-    skippedEntries.some((entry) => filtersOverlap(entry.topic.filter, topic.filter));
+    catchAllSkippedEntries.some((entry) => filtersOverlap(entry.topic.filter, topic.filter));
   const anyDevice = `${profile.product ?? '*'}/*`;
   return [
     // The first matching owner applies, so the order matters. A profile often skips its own command topics, such as
     // `shellies/{path...}/command`, so that a wider entry such as `shellies/{device}/{path...}` does not read them as
     // reports. Those commands come first here too, or the wider entry would decide who owns their topics.
-    ...commands.filter(overlapsSkippedEntry).map(({ topic }) => ownerOfTopic(topic)),
+    ...commands.filter(overlapsSkippedEntry).map(({ topic }) => ownerFromTopicAlone(topic)),
     ...topics
-      .filter((entry) => !skippedEntries.includes(entry))
-      .map((entry) => (entry.isSkipped ? ownerOfTopic(entry.topic) : ownerOfEntry(profile, entry, parentProduct))),
-    ...commands.filter((entry) => !overlapsSkippedEntry(entry)).map(({ topic }) => ownerOfTopic(topic)),
-    ...skippedEntries.map(({ topic }) => ownerOfTopic(topic)),
+      .filter((entry) => !catchAllSkippedEntries.includes(entry))
+      .map((entry) =>
+        entry.isSkipped ? ownerFromTopicAlone(entry.topic) : ownerOfEntry(profile, entry, parentProduct),
+      ),
+    ...commands.filter((entry) => !overlapsSkippedEntry(entry)).map(({ topic }) => ownerFromTopicAlone(topic)),
+    ...catchAllSkippedEntries.map(({ topic }) => ownerFromTopicAlone(topic)),
     ...ignore.map((topic) => ({ topic, device: anyDevice })),
   ];
 }
 
 function ownerOfEntry(
   profile: Profile,
-  { topic, deviceId, viaId, isCommon }: TopicEntry,
+  { topic, deviceId, viaId, hasSharedTopic: isCommon }: TopicEntry,
   parentProduct: string | undefined,
 ): TopicOwner {
   const product = productOf(profile, topic);
   const device = `${product}/${deviceId}`;
   const parent = viaId === undefined ? [] : [parentPattern(profile, topic, viaId)];
-  const specificSenders = [device, ...parent].filter(isSpecific);
+  const specificSenders = [device, ...parent].filter(namesOneDevice);
   // If all devices publish on the same topic and only the payload names the device, the topic cannot restrict the
   // sender. Any device of the product may then publish, and the gateway checks the name after decoding.
   const senders = specificSenders.length === 0 && isCommon ? [device, ...parent] : specificSenders;
-  return { topic: topic.text, device, senders, ...(!parent.some(isSpecific) && { parentProduct }) };
+  return { topic: topic.text, device, senders, ...(!parent.some(namesOneDevice) && { parentProduct }) };
 }
 
 function productOf({ product = '*' }: Profile, topic: TopicTemplate): string {
@@ -79,6 +81,6 @@ function parentPattern(profile: Profile, topic: TopicTemplate, id: string): stri
 }
 
 /** Whether a pattern names exactly one device for a given topic. */
-function isSpecific(device: string): boolean {
+function namesOneDevice(device: string): boolean {
   return !device.split('/').includes('*');
 }

@@ -66,7 +66,7 @@ export class ProfileProtocol implements DeviceProtocol {
    * children. The topics with the state of a single child come before the lists, because a list alone would briefly
    * bring an offline child online.
    */
-  readonly #childTopics: RetainedWish['topics'];
+  readonly #childStateTopics: RetainedWish['topics'];
   /** The parents for which the retained messages of the children were already replayed. */
   readonly #replayedParents = new ClientMemory<true>();
   /**
@@ -74,7 +74,7 @@ export class ProfileProtocol implements DeviceProtocol {
    * marker, such as a count of button presses, and an event is dropped if its marker is unchanged. This map has the
    * last marker by device and topic. It outlives connections, because a button may reconnect for each press.
    */
-  readonly #lastChanged = new BoundedMap<string, string>(100_000);
+  readonly #lastEventMarkers = new BoundedMap<string, string>(100_000);
 
   constructor(profile: Profile) {
     this.name = profile.product ?? 'profile';
@@ -87,11 +87,11 @@ export class ProfileProtocol implements DeviceProtocol {
     const childStateEntries = profile.topics.filter(
       ({ online, via, topic }) => online && (via ?? topic.names.includes('via')),
     );
-    const lists = childStateEntries.filter(({ retained }) => retained !== undefined);
-    this.#childTopics =
-      lists.length === 0
+    const childListEntries = childStateEntries.filter(({ retained }) => retained !== undefined);
+    this.#childStateTopics =
+      childListEntries.length === 0
         ? []
-        : [...childStateEntries.filter(({ retained }) => !retained), ...lists].map(({ topic }) => topic);
+        : [...childStateEntries.filter(({ retained }) => !retained), ...childListEntries].map(({ topic }) => topic);
     this.#grantedFilters = [...profile.commands.map(({ topic }) => topic.filter), ...profile.ignore];
     this.#unknownTopic = {
       fault: 'topic-invalid',
@@ -105,17 +105,17 @@ export class ProfileProtocol implements DeviceProtocol {
   }
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
-    let content: Scope | undefined;
+    let payloadScope: Scope | undefined;
     let matched: TopicEntry | undefined;
     try {
       for (const entry of this.#profile.topics) {
-        const names = entry.topic.match(message.topic);
-        if (names === undefined) continue;
+        const variables = entry.topic.match(message.topic);
+        if (variables === undefined) continue;
         if (entry.isSkipped && entry.where === undefined) return [];
         matched = entry;
-        content ??= readContent(message, client);
-        const scope = { ...content };
-        for (const name of entry.topic.names) scope[name] = names[name];
+        payloadScope ??= readContent(message, client);
+        const scope = { ...payloadScope };
+        for (const name of entry.topic.names) scope[name] = variables[name];
         if (evaluateCondition(entry.where, scope)) {
           return entry.isSkipped ? [] : this.#decodeWithEntry(entry, scope, client, message);
         }
@@ -145,19 +145,19 @@ export class ProfileProtocol implements DeviceProtocol {
 
   /** Returns the device whose command topic the filter matches, if the client is that device. */
   #findSubscriber(filter: string, client: DeviceClient): DeviceRef | undefined {
-    const { commands, remembered } = this.#profile;
+    const { commands, rememberedVariables: remembered } = this.#profile;
     const login = findUserDevice(client);
     for (const { topic } of commands) {
-      const names = topic.names.includes('via') ? undefined : topic.matchFilter(filter);
-      if (names === undefined) continue;
-      const { product = this.#profile.product, device: id = login?.id } = names;
+      const variables = topic.names.includes('via') ? undefined : topic.matchFilter(filter);
+      if (variables === undefined) continue;
+      const { product = this.#profile.product, device: id = login?.id } = variables;
       if (!isName(product) || !isName(id)) continue;
       const name = `${product}/${id}`;
       const isItself = login === undefined ? [id, name].includes(client.clientId) : client.user === name;
       // The filter must give a value for each topic variable that a command needs to remember.
-      const hasAllVariables = topic.names.every((variable) => variable in names || !remembered.includes(variable));
+      const hasAllVariables = topic.names.every((variable) => variable in variables || !remembered.includes(variable));
       if (!isItself || !hasAllVariables || !client.allows({ product, id })) continue;
-      if (remembered.length > 0) this.#remember(client, name, names);
+      if (remembered.length > 0) this.#remember(client, name, variables);
       return { product, id };
     }
     return undefined;
@@ -224,24 +224,24 @@ export class ProfileProtocol implements DeviceProtocol {
   #decodeWithEntry(entry: TopicEntry, scope: Scope, client: DeviceClient, message: TransportMessage): Decoded {
     if (entry.payload !== undefined) scope['payload'] = entry.payload(scope);
     if (entry.each === undefined) return this.#decodeOne(entry, scope, client, message);
-    const items = entry.each(scope);
-    if (!Array.isArray(items) || items.length > itemsMax) {
-      throw typeError('each', `a list of up to ${itemsMax} items`, items);
+    const elements = entry.each(scope);
+    if (!Array.isArray(elements) || elements.length > elementsMax) {
+      throw typeError('each', `a list of up to ${elementsMax} items`, elements);
     }
     const errors: string[] = [];
-    const decoded = items.flatMap((item: unknown, index) => {
-      scope['item'] = item;
+    const decoded = elements.flatMap((element: unknown, index) => {
+      scope['item'] = element;
       try {
         return this.#decodeOne(entry, scope, client, message);
       } catch (error) {
-        errors.push(`item ${index + 1} of ${items.length}: ${toDeviceError(error).why}`);
+        errors.push(`item ${index + 1} of ${elements.length}: ${toDeviceError(error).why}`);
         return [];
       }
     });
     // An entry with `each`, `retained` and `online` reads a list of children. A preview decodes a message only to find
     // its device, so it must not replace the remembered list.
-    const isList = entry.retained !== undefined && entry.online !== undefined && message.isPreview !== true;
-    if (isList) decoded.push(...this.#findRemoved(decoded, client, message.topic, errors.length === 0));
+    const isChildList = entry.retained !== undefined && entry.online !== undefined && message.isPreview !== true;
+    if (isChildList) decoded.push(...this.#findRemoved(decoded, client, message.topic, errors.length === 0));
     return errors.length === 0 ? decoded : withErrors(decoded, errors, this.#findSender(entry, message.topic));
   }
 
@@ -257,7 +257,7 @@ export class ProfileProtocol implements DeviceProtocol {
     isComplete: boolean,
   ): readonly DecodedItem[] {
     const before = [...(this.#listedDevices.find(client, topic) ?? [])];
-    const listed = new Map<string, DeviceOrigin>(isComplete ? [] : before.slice(-itemsMax));
+    const listed = new Map<string, DeviceOrigin>(isComplete ? [] : before.slice(-elementsMax));
     for (const item of items) {
       if ((item.kind !== 'online' && item.kind !== 'offline') || item.retainedAs === undefined) continue;
       listed.set(`${item.device.product}/${item.device.id}`, { device: item.device, via: item.via });
@@ -268,24 +268,29 @@ export class ProfileProtocol implements DeviceProtocol {
   }
 
   #decodeOne(entry: TopicEntry, scope: Scope, client: DeviceClient, message: TransportMessage): DecodedItem[] {
-    const missing: ClusterError[] = [];
-    const origin = this.#originOf(entry, scope, client, missing);
+    const missingKeyErrors: ClusterError[] = [];
+    const origin = this.#originOf(entry, scope, client, missingKeyErrors);
     const isRetained = entry.retained !== undefined && evaluateCondition(entry.retained, scope);
-    const items = readItems(entry, scope, isRetained ? { ...origin, retainedAs: message.topic } : origin, missing);
-    if (missing[0] !== undefined) {
-      const why = `${withoutCode(missing[0].message)}; write a field that may be missing as in value.?name`;
+    const items = readItems(
+      entry,
+      scope,
+      isRetained ? { ...origin, retainedAs: message.topic } : origin,
+      missingKeyErrors,
+    );
+    if (missingKeyErrors[0] !== undefined) {
+      const why = `${withoutCode(missingKeyErrors[0].message)}; write a field that may be missing as in value.?name`;
       items.push({ kind: 'unreadable', ...origin, why });
     }
-    if (this.#childTopics.length > 0 && message.isRetained !== true) this.#replayChildren(items[0], client);
-    const counter = entry.changed?.(scope) ?? null;
-    if (counter === null || message.isPreview === true || !client.allows(origin.device)) return items;
+    if (this.#childStateTopics.length > 0 && message.isRetained !== true) this.#replayChildren(items[0], client);
+    const eventMarker = entry.changed?.(scope) ?? null;
+    if (eventMarker === null || message.isPreview === true || !client.allows(origin.device)) return items;
     const key = toClusterName(
       client.tenant,
       `${origin.device.product}/${origin.device.id} ${message.topic.slice(0, 256)}`,
     );
-    const [last, next] = [this.#lastChanged.get(key), toJson(counter).slice(0, 256)];
+    const [last, next] = [this.#lastEventMarkers.get(key), toJson(eventMarker).slice(0, 256)];
     // A retained message can be older than the last live one, so it must not overwrite a known marker.
-    if (message.isRetained !== true || last === undefined) this.#lastChanged.set(key, next);
+    if (message.isRetained !== true || last === undefined) this.#lastEventMarkers.set(key, next);
     return last === next ? items.filter(({ kind }) => kind !== 'event') : items;
   }
 
@@ -298,13 +303,13 @@ export class ProfileProtocol implements DeviceProtocol {
     const name = `${item.device.product}/${item.device.id}`;
     if (this.#replayedParents.find(client, name) === true) return;
     this.#replayedParents.set(client, name, true);
-    client.replayRetained?.({ topics: this.#childTopics, parent: item.device });
+    client.replayRetained?.({ topics: this.#childStateTopics, parent: item.device });
   }
 
   /** Stores the topic variables that commands need. They are merged, because they can come from different topics. */
   #remember(client: DeviceClient, device: string, scope: Scope): void {
     const variables = this.#topicVariables.find(client, device) ?? {};
-    for (const name of this.#profile.remembered) if (isName(scope[name])) variables[name] = scope[name];
+    for (const name of this.#profile.rememberedVariables) if (isName(scope[name])) variables[name] = scope[name];
     this.#topicVariables.set(client, device, variables);
   }
 
@@ -313,18 +318,18 @@ export class ProfileProtocol implements DeviceProtocol {
    * names. `deviceId` and `viaId` are templates such as `{device}`, or `*` if the topic does not determine the id.
    */
   #findSender({ topic: template, deviceId, viaId }: TopicEntry, topic: string): Pick<DeviceFault, 'sender'> {
-    const names = template.match(topic) ?? {};
-    const deviceProduct = names['product'] ?? this.#profile.product;
+    const variables = template.match(topic) ?? {};
+    const deviceProduct = variables['product'] ?? this.#profile.product;
     const topicNamesDevice = deviceId !== '*';
     const [product, idTemplate = '*'] = topicNamesDevice
       ? [deviceProduct, deviceId]
       : [this.#profile.viaProduct ?? deviceProduct, viaId];
-    const id = idTemplate.replaceAll(/\{(\w+)\}/g, (_all, name: string) => names[name] ?? '');
+    const id = idTemplate.replaceAll(/\{(\w+)\}/g, (_all, name: string) => variables[name] ?? '');
     return idTemplate !== '*' && isName(product) && isName(id) ? { sender: { product, id } } : {};
   }
 
   #originOf(entry: TopicEntry, scope: Scope, client: DeviceClient, missing: ClusterError[]): DeviceOrigin {
-    const { onlineForMs, remembered, viaProduct } = this.#profile;
+    const { onlineForMs, rememberedVariables: remembered, viaProduct } = this.#profile;
     const product = toName('product', scope['product'] ?? this.#profile.product);
     const id = toName('device', entry.device === undefined ? scope['device'] : entry.device(scope));
     const via = entry.via?.(scope) ?? scope['via'];
@@ -338,7 +343,7 @@ export class ProfileProtocol implements DeviceProtocol {
   }
 }
 
-const itemsMax = 1000;
+const elementsMax = 1000;
 
 function readContent({ topic, payload, headers }: TransportMessage, { clientId }: DeviceClient): Scope {
   const text = bytesToText(payload);
@@ -373,7 +378,12 @@ function readItems(entry: TopicEntry, scope: Scope, origin: DeviceOrigin, missin
   } else if (properties !== null) throw typeError('report', 'an object of properties', properties);
   const event = entry.event?.(scope) ?? '';
   if (event !== '') {
-    items.push({ kind: 'event', ...origin, event: toName('event', event), data: orValue(entry.data, scope, missing) });
+    items.push({
+      kind: 'event',
+      ...origin,
+      event: toName('event', event),
+      data: evaluateOrPayload(entry.data, scope, missing),
+    });
   }
   const reply = findReply(entry, scope, origin);
   if (reply !== undefined) items.push(reply);
@@ -387,12 +397,12 @@ function findReply(entry: TopicEntry, scope: Scope, origin: DeviceOrigin): Decod
   const error = entry.error?.(scope) ?? false;
   const success = error === false || error === '' || error === 0;
   const commandId = id === undefined ? undefined : toName('reply', id);
-  const output = success ? orValue(entry.output, scope) : error;
+  const output = success ? evaluateOrPayload(entry.output, scope) : error;
   return { kind: 'reply', ...origin, commandId, success, output, ...(entry.more?.(scope) === true && { more: true }) };
 }
 
 /** Evaluates an optional expression. Its default is the current element of `each`, or else the parsed payload. */
-function orValue(expression: Expression | undefined, scope: Scope, missing?: ClusterError[]): unknown {
+function evaluateOrPayload(expression: Expression | undefined, scope: Scope, missing?: ClusterError[]): unknown {
   return expression === undefined ? (scope['item'] ?? scope['value']) : expression(scope, missing);
 }
 

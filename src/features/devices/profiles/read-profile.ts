@@ -27,7 +27,7 @@ export interface TopicEntry extends Readonly<Partial<Record<ExpressionName, Expr
   /** Like `deviceId`, for the parent. Undefined if there is no parent. */
   readonly viaId: string | undefined;
   /** Neither id depends on the topic, so all devices share the same topics. */
-  readonly isCommon: boolean;
+  readonly hasSharedTopic: boolean;
 }
 
 /** A compiled entry of `commands`, which encodes the commands that match `where`. */
@@ -51,7 +51,7 @@ export interface Profile {
    * The variables in command topics that a command cannot supply itself, such as `{application}`. Their values are
    * remembered from the topics on which the device last published.
    */
-  readonly remembered: readonly string[];
+  readonly rememberedVariables: readonly string[];
   /** Additional filters that devices may subscribe to. */
   readonly ignore: readonly string[];
 }
@@ -72,18 +72,20 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
     ignore = [],
   } = root.fields(profileFields, ['topics', 'commands', 'command']);
   const language = { environment: createEnvironment({ arithmetic: 'profiles', functions: { withChannels } }), warn };
-  const fields = root.part('topics').items();
-  const topics = fields.map((field) => readTopic(field, language, product));
+  const topicEntryFields = root.atAnySpelling('topics').items();
+  const topics = topicEntryFields.map((field) => readTopic(field, language, product));
   if (topics.length === 0) {
-    throw root.part('topics').error("give a list, such as [{ topic: 'meters/{device}', report: value }]");
+    throw root.atAnySpelling('topics').error("give a list, such as [{ topic: 'meters/{device}', report: value }]");
   }
   const knownVariables = new Set([...commandVariables, ...topics.flatMap(({ topic }) => topic.names)]);
   // How the entries of `topics` match a reply to its command: by the command's id, or by taking the next message
   // (`reply: next`). A command may only use a mode that some entry implements.
   const replyModes = new Set(
-    fields.flatMap((field) => field.part('reply').given ?? []).map(({ value }) => (value === 'next' ? value : 'id')),
+    topicEntryFields
+      .flatMap((field) => field.atAnySpelling('reply').given ?? [])
+      .map(({ value }) => (value === 'next' ? value : 'id')),
   );
-  const commands = [...root.part('commands').items(), ...root.part('command').items()].map((field) =>
+  const commands = [...root.atAnySpelling('commands').items(), ...root.atAnySpelling('command').items()].map((field) =>
     readCommand(field, language, knownVariables, [...replyModes]),
   );
   return {
@@ -92,7 +94,7 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
     onlineForMs,
     topics,
     commands,
-    remembered: [...new Set(commands.flatMap(({ topic }) => topic.names))].filter(
+    rememberedVariables: [...new Set(commands.flatMap(({ topic }) => topic.names))].filter(
       (name) => !commandVariables.includes(name),
     ),
     // A level that contains `*` becomes the MQTT wildcard `+`.
@@ -103,22 +105,22 @@ export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLa
 function readTopic(field: DocumentField, language: ProfileLanguage, product: string | undefined): TopicEntry {
   // Called only to validate the entry against its schema.
   field.fields(topicFields);
-  checkFilled(field);
+  checkNoEmptyField(field);
   checkDependencies(field);
-  const topic = new TopicTemplate(field.part('topic'));
-  const has = (name: string): boolean => field.part(name).given !== undefined;
+  const topic = new TopicTemplate(field.atAnySpelling('topic'));
+  const has = (name: string): boolean => field.atAnySpelling(name).given !== undefined;
   const isSkipped = !outputFields.some(has);
   if (!isSkipped && !has('device') && !topic.names.includes('device')) {
     throw field
-      .part('topic')
+      .atAnySpelling('topic')
       .error('name the device: put {device} into the topic, or add a field such as device: value.id');
   }
   if (!isSkipped && product === undefined && !topic.names.includes('product')) {
     throw field
-      .part('topic')
+      .atAnySpelling('topic')
       .error('name the product: put {product} into the topic, or give the profile a field product');
   }
-  const names = [
+  const variableNames = [
     'value',
     'text',
     'payload',
@@ -128,9 +130,9 @@ function readTopic(field: DocumentField, language: ProfileLanguage, product: str
     ...(has('each') ? ['item'] : []),
     ...topic.names,
   ];
-  const expressions = new ProfileExpressions(language, names, field.part('topic'));
+  const expressions = new ProfileExpressions(language, variableNames, field.atAnySpelling('topic'));
   const compile = (name: string): Expression | undefined => {
-    const inner = field.part(name);
+    const inner = field.atAnySpelling(name);
     // Use the number as it was written, because the device `007` is not the device `7`.
     if (typeof inner.value === 'number' && ['device', 'via', 'event'].includes(name)) return () => inner.text();
     return name === 'reply' && inner.value === 'next' ? () => undefined : expressions.find(inner);
@@ -144,9 +146,12 @@ function readTopic(field: DocumentField, language: ProfileLanguage, product: str
  * Analyzes the `device` and `via` expressions without running them, to find how the ids depend on the topic. Topic
  * permissions are derived from that.
  */
-function readIds(field: DocumentField, { names }: TopicTemplate): Pick<TopicEntry, 'deviceId' | 'viaId' | 'isCommon'> {
+function readIds(
+  field: DocumentField,
+  { names }: TopicTemplate,
+): Pick<TopicEntry, 'deviceId' | 'viaId' | 'hasSharedTopic'> {
   const [device, via] = ['device', 'via'].map((name) => {
-    const inner = field.part(name);
+    const inner = field.atAnySpelling(name);
     // Without an expression, the id is the topic variable of the same name, if the topic has one.
     if (inner.given === undefined) return names.includes(name) ? name : undefined;
     return typeof inner.value === 'number' ? `"${inner.text()}"` : inner.value;
@@ -158,7 +163,7 @@ function readIds(field: DocumentField, { names }: TopicTemplate): Pick<TopicEntr
   return {
     deviceId: expressionToId(device, names),
     viaId: via === undefined ? undefined : expressionToId(via, names),
-    isCommon: !words.some((word = '') => word === 'topic' || names.includes(word)),
+    hasSharedTopic: !words.some((word = '') => word === 'topic' || names.includes(word)),
   };
 }
 
@@ -175,7 +180,7 @@ function expressionToId(expression: unknown, names: readonly string[]): string {
   return parts.includes(undefined) ? '*' : parts.join('');
 }
 
-function checkFilled(field: DocumentField): void {
+function checkNoEmptyField(field: DocumentField): void {
   for (const [, inner] of field.entries()) {
     if (inner.given === undefined) throw inner.error(`give a value, or remove the field; an empty text is '""'`);
   }
@@ -204,8 +209,11 @@ const fieldDependencies = {
  */
 function checkDependencies(field: DocumentField): void {
   for (const [name, others] of Object.entries(fieldDependencies)) {
-    if (field.part(name).given !== undefined && others.every((other) => field.part(other).given === undefined)) {
-      throw field.part(name).error(`it has no effect without ${others.join(' or ')}`);
+    if (
+      field.atAnySpelling(name).given !== undefined &&
+      others.every((other) => field.atAnySpelling(other).given === undefined)
+    ) {
+      throw field.atAnySpelling(name).error(`it has no effect without ${others.join(' or ')}`);
     }
   }
 }
@@ -217,21 +225,23 @@ function readCommand(
   replyModes: readonly ('id' | 'next')[],
 ): CommandEntry {
   const { qos, timeoutMs } = field.fields(profileCommandFields, ['reply']);
-  checkFilled(field);
-  const topic = new TopicTemplate(field.part('topic'));
-  if (/[+#]/.test(field.part('topic').text()) || !topic.names.every((name) => knownVariables.has(name))) {
-    throw field.part('topic').expected(`a topic without wildcards, with names from ${[...knownVariables].join(', ')}`);
+  checkNoEmptyField(field);
+  const topic = new TopicTemplate(field.atAnySpelling('topic'));
+  if (/[+#]/.test(field.atAnySpelling('topic').text()) || !topic.names.every((name) => knownVariables.has(name))) {
+    throw field
+      .atAnySpelling('topic')
+      .expected(`a topic without wildcards, with names from ${[...knownVariables].join(', ')}`);
   }
-  const reply = field.part('reply');
+  const reply = field.atAnySpelling('reply');
   const expressions = new ProfileExpressions(language, commandVariables, field);
   return {
     topic,
-    where: expressions.find(field.part('where')),
-    payload: expressions.find(field.part('payload')) ?? (({ input }) => input),
+    where: expressions.find(field.atAnySpelling('where')),
+    payload: expressions.find(field.atAnySpelling('payload')) ?? (({ input }) => input),
     reply:
       reply.given === undefined && replyModes.length < 2
         ? (replyModes[0] ?? 'none')
-        : reply.word([...replyModes, 'none']),
+        : reply.oneOf([...replyModes, 'none']),
     qos: qos === 0 ? 0 : 1,
     timeoutMs,
   };

@@ -38,7 +38,7 @@ export class CombinedProtocol implements DeviceProtocol {
    * it can read, but that more likely belongs to another protocol. JetLinks does so for topics without a leading slash.
    * Such a protocol comes last in this order.
    */
-  readonly #yieldingLast: readonly DeviceProtocol[];
+  readonly #ambiguousTopicOrder: readonly DeviceProtocol[];
   readonly #unknownTopic: DeviceFault;
   /**
    * The first protocol that each client has used. Most clients use only one, and need no entry per device in `#overrides`.
@@ -68,10 +68,10 @@ export class CombinedProtocol implements DeviceProtocol {
     this.isJson = protocols.every(({ isJson }) => isJson === true);
     this.#protocols = protocols;
     this.#fallback = protocols.every(({ name }) => name === this.name) ? protocols[0] : undefined;
-    this.#yieldingLast = protocols.toSorted(
+    this.#ambiguousTopicOrder = protocols.toSorted(
       (one, other) => Number('yieldsTopic' in one) - Number('yieldsTopic' in other),
     );
-    this.topics = this.#yieldingLast.flatMap(({ topics = [] }) => topics);
+    this.topics = this.#ambiguousTopicOrder.flatMap(({ topics = [] }) => topics);
     this.listAnnounced = protocols.find(({ listAnnounced }) => listAnnounced !== undefined)?.listAnnounced;
     this.#unknownTopic = { fault: 'topic-invalid', why: `it is not a topic of ${this.name}` };
   }
@@ -141,7 +141,9 @@ export class CombinedProtocol implements DeviceProtocol {
   }
 
   #protocolsFor(topic: string): readonly DeviceProtocol[] {
-    return this.#yieldingLast.at(-1)?.yieldsTopic?.(topic) === true ? this.#yieldingLast : this.#protocols;
+    return this.#ambiguousTopicOrder.at(-1)?.yieldsTopic?.(topic) === true
+      ? this.#ambiguousTopicOrder
+      : this.#protocols;
   }
 
   /** Records the protocol for each device in a result, including those of a deferred decoding (`more`). */

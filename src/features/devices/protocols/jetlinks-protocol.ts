@@ -61,20 +61,20 @@ export class JetLinksProtocol implements DeviceProtocol {
     const read = readers.get(/^event\/[^/]{1,128}$/.test(subtopic) ? 'event/+' : subtopic);
     if (read === undefined && subtopic !== 'time-sync') return unknownTopic;
     // Only HTTP and CoAP requests have a `response`.
-    const isRequest = message.response !== undefined;
+    const isHttpOrCoap = message.response !== undefined;
     // `direct` carries raw bytes instead of JSON.
     const body = subtopic === 'direct' ? { data: Uint8Array.from(message.payload) } : findJsonBody(message.payload);
     if (!isRecord(body)) {
       // Without the leading slash, such a topic often belongs to another program on the broker, as in
       // `home/door/online`.
-      if (parsed.isBare && !isRequest) return unknownTopic;
+      if (parsed.omitsSlash && !isHttpOrCoap) return unknownTopic;
       return { ...payloadError('a message of JetLinks is a JSON object'), sender: device };
     }
     if (read === undefined) return this.#respondWithTime(parsed, body, client);
     return this.#withOrigin(parsed, body, client, (origin) => {
       const decoded = read(origin, body, subtopic);
       if ('fault' in decoded) return { ...decoded, sender: origin.device };
-      return isRequest ? [decoded, acceptedResponse].flat() : decoded;
+      return isHttpOrCoap ? [decoded, acceptedResponse].flat() : decoded;
     });
   }
 
@@ -85,7 +85,7 @@ export class JetLinksProtocol implements DeviceProtocol {
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
     const parsed = parseTopic(filter);
     if (parsed === undefined || parsed.device.product === '+' || !hasCommands(parsed)) return undefined;
-    const { device, isBare } = parsed;
+    const { device, omitsSlash: isBare } = parsed;
     // A pooled client, such as that of HTTP requests, stands for many devices and has no id of its own. Each of its
     // requests comes from the device in the path.
     if (device.id !== client.clientId && (client.isPooled !== true || device.id === '+')) return undefined;
@@ -110,19 +110,19 @@ export class JetLinksProtocol implements DeviceProtocol {
   }
 
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
-    const request = toRequest(command);
-    if ('fault' in request) return request;
+    const outgoing = commandToMessage(command);
+    if ('fault' in outgoing) return outgoing;
     const { via, id: messageId } = command;
     const payload = valueToPayload({
       timestamp: Math.floor(this.#clock.wallMs()),
-      ...request.body,
-      messageId: request.isAnswer === true ? request.body['messageId'] : messageId,
+      ...outgoing.body,
+      messageId: outgoing.isResponse === true ? outgoing.body['messageId'] : messageId,
       deviceId: device.id,
     });
     if ('fault' in payload) return payload;
-    const topic = this.#toTopic({ device: via ?? device, child: via && device.id }, request.what, client);
+    const topic = this.#toTopic({ device: via ?? device, child: via && device.id }, outgoing.what, client);
     // With `isPushed`, a broker sends the message even without a subscription, as JetLinks does.
-    return { topic, payload, qos: 1, headers: {}, isPushed: true, reply: request.isAnswer === true ? 'none' : 'id' };
+    return { topic, payload, qos: 1, headers: {}, isPushed: true, reply: outgoing.isResponse === true ? 'none' : 'id' };
   }
 
   #toTopic({ device, child }: Pick<ParsedTopic, 'device' | 'child'>, subtopic: string, client?: DeviceClient): string {
@@ -164,14 +164,14 @@ interface ParsedTopic {
   readonly child: string | undefined;
   readonly what: string;
   /** The topic has no leading slash. */
-  readonly isBare: boolean;
+  readonly omitsSlash: boolean;
 }
 
 function parseTopic(topic: string): ParsedTopic | undefined {
   const [, slash, product, id, child, what] =
     /^(\/?)([^/]+)\/([^/]+)\/(?:child(?:-reply)?\/([^/]{1,128})\/)?(.+)$/.exec(topic) ?? [];
   if (!isName(product) || !isName(id) || what === undefined) return undefined;
-  return { device: { product, id }, child, what, isBare: slash === '' };
+  return { device: { product, id }, child, what, omitsSlash: slash === '' };
 }
 
 /**
@@ -195,7 +195,7 @@ function isFromDevice(subtopic: string): boolean {
  * Whether a filter covers commands. Without the leading slash it may belong to another protocol, so it must clearly
  * match the commands of JetLinks.
  */
-function hasCommands({ isBare, child, what }: ParsedTopic): boolean {
+function hasCommands({ omitsSlash: isBare, child, what }: ParsedTopic): boolean {
   return !isBare || child !== undefined || what === '#' || commandPaths.has(what.split('/')[0] ?? '');
 }
 
@@ -251,7 +251,7 @@ const readers = new Map<string, (origin: DeviceOrigin, body: Body, what: string)
   ['function/invoke/reply', readReply],
   ['event/+', (origin, { data }, what) => ({ kind: 'event', ...origin, event: what.slice('event/'.length), data })],
   ['direct', (origin, { data }) => ({ kind: 'event', ...origin, event: 'direct', data })],
-  ...commandsWithReplies.map((what) => [`${what}/reply`, readOtherReply] as const),
+  ...commandsWithReplies.map((what) => [`${what}/reply`, readBuiltInReply] as const),
   ['online', (origin) => ({ kind: 'online', ...origin })],
   ['offline', (origin) => ({ kind: 'offline', ...origin })],
   ['unregister', (origin) => ({ kind: 'offline', ...origin })],
@@ -298,7 +298,7 @@ function readReply(origin: DeviceOrigin, body: Body): Decoded {
  * Reads the reply to a built-in command such as `firmware/read`, whose values are top-level fields of the message. It
  * also becomes an event, because a device sends it after a restart too, when no command is waiting for it.
  */
-function readOtherReply(origin: DeviceOrigin, body: Body, subtopic: string): Decoded {
+function readBuiltInReply(origin: DeviceOrigin, body: Body, subtopic: string): Decoded {
   const event = readAsEvent(origin, body, subtopic);
   if (!isName(body['messageId'])) return event;
   const output = Object.fromEntries(Object.entries(body).filter(([name]) => !commonFields.has(name)));
@@ -308,14 +308,14 @@ function readOtherReply(origin: DeviceOrigin, body: Body, subtopic: string): Dec
 
 const commonFields = new Set(['messageId', 'messageType', 'deviceId', 'timestamp', 'headers', 'success']);
 
-interface Request {
+interface OutgoingMessage {
   readonly what: string;
   readonly body: Body;
   /** The message is a response to the device, so it carries the device's `messageId` and gets no reply. */
-  readonly isAnswer?: boolean;
+  readonly isResponse?: boolean;
 }
 
-function toRequest({ name, input }: DeviceCommand): Request | DeviceFault {
+function commandToMessage({ name, input }: DeviceCommand): OutgoingMessage | DeviceFault {
   if (name === 'read') {
     return { what: 'properties/read', body: { messageType: 'READ_PROPERTY', properties: [input ?? []].flat() } };
   }
@@ -327,7 +327,11 @@ function toRequest({ name, input }: DeviceCommand): Request | DeviceFault {
   const messageType = messageTypes.get(name);
   if (messageType !== undefined) {
     const isAnswer = name.endsWith('/reply');
-    return { what: nameToTopic(name), body: { ...(isAnswer && { success: true }), ...fields, messageType }, isAnswer };
+    return {
+      what: nameToTopic(name),
+      body: { ...(isAnswer && { success: true }), ...fields, messageType },
+      isResponse: isAnswer,
+    };
   }
   const inputs = Object.entries(fields).map(([key, value]) => ({ name: key, value }));
   return { what: 'function/invoke', body: { messageType: 'INVOKE_FUNCTION', functionId: name, inputs } };

@@ -20,7 +20,7 @@ import type { NodeDevices } from '../directory/node-devices.js';
 import { tokenSecret } from '../directory/record-index.js';
 
 /** A client that presents the secret of a product, in order to get a secret for the device `name` (`product/id`). */
-interface Claim {
+interface ProvisioningAttempt {
   readonly name: string;
   readonly secret: Uint8Array;
   readonly remote: string;
@@ -62,21 +62,21 @@ export class Provisioner {
    */
   async logIn(name: string, attempt: ConnectAttempt, authenticate: Authenticate): Promise<Admission> {
     const { password: secret = emptyBytes, remote } = attempt;
-    const guesses = guessesOf(this.#node);
+    const loginLimiter = guessesOf(this.#node);
     const claim = { name, secret, remote };
     const { product } = nameToRef(name);
-    const guess = toGuess(product, claim);
-    if (this.#findSecretExpiryMs(product, secret) !== undefined && guesses.allows(guess)) {
+    const guess = toLoginAttempt(product, claim);
+    if (this.#findSecretExpiryMs(product, secret) !== undefined && loginLimiter.allows(guess)) {
       const admission = await this.#admit(claim);
       // Many concurrent attempts can pass the check above before any of them is recorded as a failure, so check again.
-      if (admission !== undefined && guesses.allows(guess)) {
-        if (admission.kind === 'admitted') guesses.recordResult(guess, true);
+      if (admission !== undefined && loginLimiter.allows(guess)) {
+        if (admission.kind === 'admitted') loginLimiter.recordResult(guess, true);
         return admission;
       }
     }
     const regularAdmission = await authenticate(attempt);
     const isWrong = regularAdmission.kind === 'refused' && regularAdmission.reason !== 'unavailable';
-    if (isWrong && guesses.allows(guess)) guesses.recordResult(guess, false);
+    if (isWrong && loginLimiter.allows(guess)) loginLimiter.recordResult(guess, false);
     return regularAdmission;
   }
 
@@ -96,18 +96,18 @@ export class Provisioner {
       .map(({ model }) => model.name);
     // Several products can have the same key. Count all attempts against the first of them, so that the behaviour of
     // the limiter does not reveal which product a secret belongs to.
-    const guess = toGuess(products[0] ?? '', { secret, remote });
+    const guess = toLoginAttempt(products[0] ?? '', { secret, remote });
     if (!guesses.allows(guess)) throw new ClusterError('overloaded', 'too many wrong secrets: try again in a minute');
     const product = products.find((one) => this.#findSecretExpiryMs(one, secret) !== undefined);
     guesses.recordResult(guess, product !== undefined);
     if (product === undefined) throw new ClusterError('not-found', 'no product has this key and secret');
     const device = { product, id: id ?? this.#devices.secrets.generateSecret() };
     const claim = { name: toName(device), secret, remote };
-    return { device, enrol: () => this.#enrol(claim, tokenSecret) };
+    return { device, enrol: () => this.#issueSecret(claim, tokenSecret) };
   }
 
   /** Returns `undefined` if the product secret may not be used for this device. */
-  async #admit(claim: Claim): Promise<Admission | undefined> {
+  async #admit(claim: ProvisioningAttempt): Promise<Admission | undefined> {
     const { clock, logger } = this.#node.parts;
     try {
       await this.#checkEligible(claim);
@@ -117,18 +117,18 @@ export class Provisioner {
       return { kind: 'refused', reason: 'unavailable' };
     }
     const enrol = async (device: string, secretName: string): Promise<string> => {
-      if (device === claim.name) return this.#enrol(claim, secretName);
+      if (device === claim.name) return this.#issueSecret(claim, secretName);
       throw new ClusterError('unauthorized', 'the client has logged in for another device');
     };
-    const endMs = this.#findSecretExpiryMs(nameToRef(claim.name).product, claim.secret) ?? 0;
+    const secretExpiryMs = this.#findSecretExpiryMs(nameToRef(claim.name).product, claim.secret) ?? 0;
     // Expiry is judged by the time on which most nodes agree, in case the clock of this node is wrong.
-    const untilMs = Math.min(majorityMs(clock) + enrolMs, endMs);
+    const untilMs = Math.min(majorityMs(clock) + enrolMs, secretExpiryMs);
     // The client may not send for any device. It can only call `enrol` to get its secret, until `untilMs`.
     return { kind: 'admitted', allows: () => false, pass: { enrol, untilMs } };
   }
 
   /** Issues a secret to the device, and records the attempt in the audit log. */
-  async #enrol(claim: Claim, secretName: string): Promise<string> {
+  async #issueSecret(claim: ProvisioningAttempt, secretName: string): Promise<string> {
     const { name, remote } = claim;
     const usage = usageOf(this.#node);
     const owner = `provisioning of ${nameToRef(name).product}`;
@@ -139,7 +139,7 @@ export class Provisioner {
       // product, and the device is refused if the node has no heap to spare for that product.
       if (isUnknown && usage.isShortOfHeap(owner)) throwRefusal(usage.refuseByHeap({ owner, quotas: {} }));
       const secret = await this.#devices.secrets.issue(name, secretName, isUnknown);
-      if (isUnknown) usage.left.register(owner, name, heapCosts.record);
+      if (isUnknown) usage.leftoverDevices.register(owner, name, heapCosts.record);
       auditOf(this.#node).record({ ...entry, result: 'done' });
       return secret;
     } catch (error) {
@@ -152,7 +152,7 @@ export class Provisioner {
    * Checks that the device may be provisioned. Runs at login and again when the device requests its secret, because the
    * product or the device may have changed. Rejects with `unauthorized`.
    */
-  async #checkEligible(claim: Claim): Promise<'unknown' | 'registered'> {
+  async #checkEligible(claim: ProvisioningAttempt): Promise<'unknown' | 'registered'> {
     const device = nameToRef(claim.name);
     const eligibility = await this.#devices.secrets.findEligibility(claim.name);
     const acceptsUnknownDevices = productsOf(this.#node).find(device.product)?.provisioning?.devices === 'any';
@@ -187,6 +187,6 @@ const misleadingId = /[*{}\p{Cc}]|(?:^|\/)(?:\.\.?|[+#])(?:\/|$)/u;
 const hashKey = textToBytes('the secret of a product');
 
 /** Describes an attempt for the limiter of failed logins. All devices of a product count as one account. */
-function toGuess(product: string, { secret, remote }: Omit<Claim, 'name'>): LoginAttempt {
+function toLoginAttempt(product: string, { secret, remote }: Omit<ProvisioningAttempt, 'name'>): LoginAttempt {
   return { way: 'devices', remote, account: `${product}/*`, secret };
 }

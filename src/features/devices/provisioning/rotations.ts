@@ -28,7 +28,7 @@ export async function rotateDevice(
   device: unknown,
   options: DeviceRotationOptions = {},
 ): Promise<RotatedSecret> {
-  const parsed = read(fields({ name: secretName, ...rotationInputs }), options, { of: 'rotate' });
+  const parsed = read(fields({ name: secretName, ...rotationInputs }), options, { ownerName: 'rotate' });
   const { name = 'password', secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = parsed;
   if (name.includes('\0')) {
     throw new ClusterError('invalid-options', 'option name: give it without the character U+0000');
@@ -44,7 +44,7 @@ export async function rotateProduct(
   product: string,
   options: RotationOptions = {},
 ): Promise<RotatedSecret> {
-  const parsed = read(fields(rotationInputs), options, { of: 'rotateProduct' });
+  const parsed = read(fields(rotationInputs), options, { ownerName: 'rotateProduct' });
   const { secret = changes.generateSecret(), overlapMs = defaultOverlapMs } = parsed;
   checkRotation(node, secret);
   const oldUntilMs = Math.floor(node.parts.clock.wallMs()) + overlapMs;

@@ -6,7 +6,7 @@ import { defineOperation } from '../../../host/operations/operation.js';
 import { readName, unchanged } from '../../../host/operations/tenant-call.js';
 import { contractOf, defineWire } from '../../../host/operations/wire.js';
 import type { DeviceRotationOptions, RotatedSecret, RotationOptions } from '../api/rotations.js';
-import { callInScope, inScope, type Scoped } from '../caller-scope.js';
+import { callInScope, withCallerScope, type Scoped } from '../caller-scope.js';
 import { deviceOfTenant } from '../tenant-calls.js';
 import { rotationInputs, secretName } from './rotation-fields.js';
 
@@ -24,7 +24,7 @@ type ProductRotation = Omit<RotationOptions, 'overlap'> & { readonly product: st
 
 /**
  * Management operations on the secrets of devices and products. Each ties a permission (`right`) and an RPC method
- * (`wire`) to an HTTP route and a command. `inScope` and `callInScope` limit a call to the devices that the caller's
+ * (`wire`) to an HTTP route and a command. `withCallerScope` and `callInScope` limit a call to the devices that the caller's
  * account may use, and `tenants` translates a tenant's own names to cluster-wide ones.
  */
 export const secretOperations = [
@@ -33,7 +33,7 @@ export const secretOperations = [
     right: ['manage', 'devices'],
     input: fields({ device: required('product/id'), name: secretName, ...rotationInputs }),
     wire: defineWire(service, 'rotate', call<Scoped<DeviceRotation>, RotatedSecret>()),
-    send: inScope<DeviceRotation>,
+    toMethodInput: withCallerScope<DeviceRotation>,
     relay: callInScope,
     tenants: deviceOfTenant,
     http: 'POST /api/devices/rotate',

@@ -22,7 +22,7 @@ export interface LinkOwner {
   onClosed(): void;
 }
 
-const limits = { answerMs: 30_000, inFlightMax: 100, packetBytesMax: 2 * 1024 * 1024 };
+const limits = { responseTimeoutMs: 30_000, inFlightMax: 100, packetBytesMax: 2 * 1024 * 1024 };
 /** Maximum number of queued messages. Further ones are dropped. */
 const waitingMax = 100;
 const bufferedBytesMax = 256 * 1024;

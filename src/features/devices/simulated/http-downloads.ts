@@ -24,7 +24,7 @@ export class HttpDownloads {
   readonly #clock: Clock;
   readonly #tls: ConnectTls;
   readonly #runningMax: number;
-  readonly #client = new HttpClient({ answerBytesMax: 0 });
+  readonly #client = new HttpClient({ responseBytesMax: 0 });
   readonly #waiting = new Set<Download>();
   readonly #running = new Map<Download, AbortController>();
 

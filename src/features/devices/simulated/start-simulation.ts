@@ -29,7 +29,7 @@ const topicLevelRule = 'with 1 to 64 characters, and without / + #';
  * options, checks that the process may open a socket for each device, and starts them.
  */
 export async function startSimulation(options: SimulationOptions): Promise<DeviceSimulation> {
-  const settings = read(simulationFields, options, { of: 'simulateDevices' });
+  const settings = read(simulationFields, options, { ownerName: 'simulateDevices' });
   const product = typeof settings.product === 'string' ? await readOneProduct(settings.product) : settings.product;
   if (!isTopicLevel(product.name)) throw optionError('product', `give a name ${topicLevelRule}`, product.name);
   const ids = listIds(settings);

@@ -8,13 +8,13 @@ import { hubRequestsContract } from '../edge-contract.js';
 /**
  * A device can request its desired values (the method `wanted`) and its pending firmware update. If the device is
  * connected to an edge, a cluster at a remote site, both the edge and its central hub may have such data. This wraps
- * the services of the edge, so that they also query the hub. The feature loader requires the name `extend`.
+ * the services of the edge, so that they also query the hub.
  *
  * Desired values are merged, and those of the hub win. The request fails while the hub is unreachable, because a device
  * that got only the edge's values would reset the others. For firmware, the hub is queried only if the edge has no
  * update.
  */
-export function extend(host: FeatureHost<{ readonly edge: unknown }>): OverrideServices {
+export function createExtension(host: FeatureHost<{ readonly edge: unknown }>): OverrideServices {
   const { rpc } = host.clusterParts;
   // The hub is reached through this node or through another node of the edge. It is never queried for the device of a
   // tenant, because it does not know the tenants of the edge.
@@ -35,8 +35,8 @@ export function extend(host: FeatureHost<{ readonly edge: unknown }>): OverrideS
       };
     },
     firmware: async (device) => {
-      const order = await edgeServices.firmware?.(device);
-      if (order !== undefined || !hasHub(device)) return order;
+      const edgeUpdate = await edgeServices.firmware?.(device);
+      if (edgeUpdate !== undefined || !hasHub(device)) return edgeUpdate;
       return (await rpc.client(hubRequestsContract).firmware({ device: refToName(device) })) ?? undefined;
     },
   });

@@ -17,9 +17,9 @@ const remedy =
 
 /** The positions that one edge has registered. */
 interface EdgeUsage {
-  readonly keys: Set<string>;
-  /** Streams whose stored followers are already counted in `keys` and `storedBytes`. */
-  readonly streams: Set<string>;
+  readonly countedPositions: Set<string>;
+  /** Streams whose stored followers are already counted in `countedPositions` and `storedBytes`. */
+  readonly scannedStreams: Set<string>;
   /** Estimated heap size of the positions that the edge has registered since this node started. */
   bytes: number;
   /** Estimated heap size of the followers that were already stored in streams. */
@@ -54,12 +54,12 @@ export class EdgePositions {
     if (typeof name !== 'string') throw new ClusterError('protocol', `the name of a ${kind} must be a string`);
     const usage = this.#usageOf(edge);
     const key = [kind, stream, name].join(' ');
-    if (usage.keys.has(key)) return;
+    if (usage.countedPositions.has(key)) return;
     const bytes = usage.bytes + estimateBytes(kind, key);
     // The counts are only in memory, so after a restart an edge registers all its logs again. Followers from before the
     // restart are ignored for that, because they could fill the limit and lock out logs that already exist.
     if (bytes + (kind === 'follower' ? usage.storedBytes : 0) > this.#bytesMax) throw this.#refuse(edge, usage);
-    usage.keys.add(key);
+    usage.countedPositions.add(key);
     usage.bytes = bytes;
   }
 
@@ -76,19 +76,19 @@ export class EdgePositions {
       throw error;
     });
     const usage = this.#usageOf(edge);
-    if (usage.streams.has(stream)) return;
-    usage.streams.add(stream);
+    if (usage.scannedStreams.has(stream)) return;
+    usage.scannedStreams.add(stream);
     for (const consumer of consumers.filter((name) => name.startsWith(`${edge}.`))) {
       const key = ['follower', stream, consumer.slice(edge.length + 1)].join(' ');
-      usage.keys.add(key);
+      usage.countedPositions.add(key);
       usage.storedBytes += estimateBytes('follower', key);
     }
   }
 
   #usageOf(edge: string): EdgeUsage {
     const usage = this.#edges.get(edge) ?? {
-      keys: new Set(),
-      streams: new Set(),
+      countedPositions: new Set(),
+      scannedStreams: new Set(),
       bytes: 0,
       storedBytes: 0,
       isReported: false,
@@ -98,9 +98,13 @@ export class EdgePositions {
   }
 
   #refuse(edge: string, usage: EdgeUsage): ClusterError {
-    const message = `edge ${edge} has named ${usage.keys.size} logs and followers, and the hub cannot track more`;
+    const message = `edge ${edge} has named ${usage.countedPositions.size} logs and followers, and the hub cannot track more`;
     if (!usage.isReported) {
-      this.#parts.logger.error('a hub takes no further logs of an edge', { edge, count: usage.keys.size, remedy });
+      this.#parts.logger.error('a hub takes no further logs of an edge', {
+        edge,
+        count: usage.countedPositions.size,
+        remedy,
+      });
       this.#parts.concerns.raise({
         check: 'edge',
         kind: 'stopped',

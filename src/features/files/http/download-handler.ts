@@ -12,7 +12,7 @@ import { partBytes } from '../wires.js';
 import { fileMetrics } from '../file-metrics.js';
 
 /** Maximum number of concurrent downloads: in total, and from one address. */
-const [downloadsMax, sourceDownloadsMax] = [2000, 1000];
+const [downloadsMax, downloadsPerAddressMax] = [2000, 1000];
 /** Size of one write, and so the most that is buffered for a slow client. */
 const chunkBytes = 32 * 1024;
 /** Maximum number of bytes that all downloads together send in one event loop turn. */
@@ -35,15 +35,15 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = { 'not-found': 40
  * version of a file, stored in parts of a fixed size.
  */
 export class DownloadHandler {
-  readonly #parts: Pick<HostParts, 'clock' | 'logger' | 'metrics'>;
+  readonly #deps: Pick<HostParts, 'clock' | 'logger' | 'metrics'>;
   readonly #contents: SignedContents;
   readonly #budget: TurnBudget;
   readonly #errorLog: WarningLog;
-  readonly #downloadsBySource = new Map<string, number>();
+  readonly #downloadsByAddress = new Map<string, number>();
   #downloads = 0;
 
   constructor(parts: Pick<HostParts, 'clock' | 'logger' | 'metrics'>, contents: SignedContents) {
-    this.#parts = parts;
+    this.#deps = parts;
     this.#contents = contents;
     this.#budget = new TurnBudget(parts.clock, turnBytes);
     this.#errorLog = new WarningLog(parts.clock, parts.logger);
@@ -56,7 +56,7 @@ export class DownloadHandler {
   async handle(
     request: IncomingMessage,
     response: ServerResponse,
-    source: string,
+    clientAddress: string,
     onAdmitted: () => void,
   ): Promise<void> {
     const { method, url = '', headers } = request;
@@ -68,12 +68,12 @@ export class DownloadHandler {
         return refuse(response, 400, 'send no body');
       }
       // Use the last two segments, because a proxy may leave its own path prefix before the token.
-      const [ticket = '', name = ''] = (url.split('?')[0] ?? '').split('/').slice(-2);
-      const content = await this.#contents.open(ticket, source);
+      const [token = '', name = ''] = (url.split('?')[0] ?? '').split('/').slice(-2);
+      const content = await this.#contents.open(token, clientAddress);
       // The name must match too. The device firmware Tasmota also requests variants of the file name with the same
       // token, and must get a 404 for those instead of this file.
       if (name.replaceAll(/%2b/gi, '+') !== content.name) throw noContentError();
-      await this.#withinDownloadLimits(source, () => {
+      await this.#withinDownloadLimits(clientAddress, () => {
         onAdmitted();
         return this.#serve(content, request, response);
       });
@@ -81,24 +81,24 @@ export class DownloadHandler {
       this.#fail(response, ClusterError.from(error, 'internal'));
     } finally {
       const labels = { status: String(response.statusCode) };
-      fileMetrics.requests.in(this.#parts.metrics, labels).add();
+      fileMetrics.requests.in(this.#deps.metrics, labels).add();
     }
   }
 
-  async #withinDownloadLimits(source: string, work: () => Promise<void>): Promise<void> {
-    const sourceDownloads = this.#downloadsBySource.get(source) ?? 0;
-    if (sourceDownloads >= sourceDownloadsMax || this.#downloads >= downloadsMax) {
+  async #withinDownloadLimits(clientAddress: string, work: () => Promise<void>): Promise<void> {
+    const addressDownloads = this.#downloadsByAddress.get(clientAddress) ?? 0;
+    if (addressDownloads >= downloadsPerAddressMax || this.#downloads >= downloadsMax) {
       throw new ClusterError('overloaded', 'too many downloads run');
     }
-    this.#downloadsBySource.set(source, sourceDownloads + 1);
+    this.#downloadsByAddress.set(clientAddress, addressDownloads + 1);
     this.#downloads += 1;
     try {
       await work();
     } finally {
       this.#downloads -= 1;
-      const remaining = (this.#downloadsBySource.get(source) ?? 1) - 1;
-      if (remaining === 0) this.#downloadsBySource.delete(source);
-      else this.#downloadsBySource.set(source, remaining);
+      const remaining = (this.#downloadsByAddress.get(clientAddress) ?? 1) - 1;
+      if (remaining === 0) this.#downloadsByAddress.delete(clientAddress);
+      else this.#downloadsByAddress.set(clientAddress, remaining);
     }
   }
 
@@ -106,16 +106,16 @@ export class DownloadHandler {
     const { size, sha256 } = content;
     const etag = `"${sha256}"`;
     const choice = chooseRange(request.method ?? '', request.headers, size, etag);
-    const head = { ...securityHeaders, etag, 'Accept-Ranges': 'bytes' };
+    const commonHeaders = { ...securityHeaders, etag, 'Accept-Ranges': 'bytes' };
     if (!('start' in choice)) {
       const range = choice.status === 416 && { 'Content-Range': `bytes */${size}` };
       const length = choice.status !== 304 && { 'Content-Length': 0 };
-      return void response.writeHead(choice.status, { ...head, ...range, ...length }).end();
+      return void response.writeHead(choice.status, { ...commonHeaders, ...range, ...length }).end();
     }
     const { status, start, end } = choice;
     // Some embedded clients compare these header names case-sensitively.
     const headers = {
-      ...head,
+      ...commonHeaders,
       'Content-Type': 'application/octet-stream',
       'Content-Length': end - start,
       ...(status === 206 && { 'Content-Range': `bytes ${start}-${end - 1}/${size}` }),
@@ -133,7 +133,7 @@ export class DownloadHandler {
 
   /** Reads the next chunk. It is a copy, so that a slow client does not keep the whole part in memory. */
   async #readChunk(content: OpenContent, at: number, length: number): Promise<Uint8Array> {
-    const part = await retryThroughFailover(this.#parts, () => content.readPart(Math.floor(at / partBytes)));
+    const part = await retryThroughFailover(this.#deps, () => content.readPart(Math.floor(at / partBytes)));
     // Limit the bytes that are sent per event loop turn. This must come after the read: all downloads that wait for the
     // same part resume in the same turn, however they were spread out before.
     if (!this.#budget.take(chunkBytes)) await this.#budget.runLater(chunkBytes, () => undefined);
@@ -143,7 +143,7 @@ export class DownloadHandler {
   async #write(response: ServerResponse, chunk: Uint8Array): Promise<void> {
     const { socket } = response.req;
     if (!socket.writable) return;
-    const isCompleted = await waitFor(this.#parts.clock, stallMs, (done) => {
+    const isCompleted = await waitFor(this.#deps.clock, stallMs, (done) => {
       socket.once('close', done);
       response.write(chunk, done);
       return () => void socket.off('close', done);

@@ -120,7 +120,7 @@ function hasLongHour({ timesMs }: Column): boolean {
 }
 
 /** Whether a block was written by `encodeCompleteHours`. */
-export function isComplete(block: Uint8Array | undefined): boolean {
+export function hasAllReadings(block: Uint8Array | undefined): boolean {
   return block?.[0] === completeVersion;
 }
 
@@ -191,20 +191,24 @@ export function* mergeHours(
   shouldKeep: (property: string, summary: Summary) => boolean = () => true,
 ): Sliced<Uint8Array> {
   const sources = blocks.toReversed().map((block) => decodeHours(block));
-  const heads = sources.map((source) => source.next().value);
+  const nextColumns = sources.map((source) => source.next().value);
   const writer = beginBlock('hours');
   const isSliceFull = countSteps(columnsPerSlice);
   let previousColumn: readonly Summary[] = [];
-  for (let property = findFirstProperty(heads); property !== undefined; property = findFirstProperty(heads)) {
-    const parts: Summary[] = [];
-    for (const [at, head] of heads.entries()) {
+  for (
+    let property = findFirstProperty(nextColumns);
+    property !== undefined;
+    property = findFirstProperty(nextColumns)
+  ) {
+    const summaries: Summary[] = [];
+    for (const [at, head] of nextColumns.entries()) {
       if (head?.property !== property) continue;
-      parts.push(...head.summaries.filter((summary) => shouldKeep(head.property, summary)));
-      heads[at] = sources[at]?.next().value;
+      summaries.push(...head.summaries.filter((summary) => shouldKeep(head.property, summary)));
+      nextColumns[at] = sources[at]?.next().value;
       if (isSliceFull()) yield;
     }
-    if (parts.length > 0) {
-      previousColumn = writeColumn(writer, { property, summaries: joinByHour(parts) }, previousColumn);
+    if (summaries.length > 0) {
+      previousColumn = writeColumn(writer, { property, summaries: joinByHour(summaries) }, previousColumn);
     }
   }
   return endBlock(writer);
@@ -358,7 +362,7 @@ interface HourTimes {
   readonly lastsMs: readonly number[];
   readonly counts: readonly number[];
   /** Number of string readings in each hour. */
-  readonly texts: readonly number[];
+  readonly stringCounts: readonly number[];
 }
 
 function readTimes(part: ByteReader): HourTimes {
@@ -370,7 +374,7 @@ function readTimes(part: ByteReader): HourTimes {
   checkEnd(part);
   checkRising(firstsMs);
   checkRising(lastsMs);
-  return { firstsMs, lastsMs, counts, texts: stringCounts };
+  return { firstsMs, lastsMs, counts, stringCounts: stringCounts };
 }
 
 /** Reads the value lists of a column in the order of `listFields`, and skips those that `aggregates` does not need. */
@@ -381,7 +385,7 @@ function readLists(
   aggregates: readonly HistoryAggregate[] | undefined,
 ): HourLists {
   const { counts } = times;
-  const isShort = block[0] === shortVersion || isComplete(block);
+  const isShort = block[0] === shortVersion || hasAllReadings(block);
   const needs = (...names: readonly HistoryAggregate[]): boolean =>
     aggregates === undefined || names.some((name) => aggregates.includes(name));
   const readField = (count: number, isNeeded: boolean): HistoryValue[] | undefined => {
@@ -434,7 +438,7 @@ function readLists(
 }
 
 /** Returns the indexes of the hours that have both strings and numbers. */
-function listMixed({ counts, texts }: HourTimes): readonly number[] {
+function listMixed({ counts, stringCounts: texts }: HourTimes): readonly number[] {
   const mixed: number[] = [];
   for (let at = 0; at < counts.length; at += 1) {
     const stringCount = texts[at] ?? 0;
@@ -478,7 +482,7 @@ function deriveFields(stored: StoredFields, counts: readonly number[]): StoredFi
 /** Combines the hours with indexes in the non-empty range [`start`, `end`) into one summary. */
 export function hoursToSummary(lists: HourLists, start: number, end: number): Summary {
   const summary = hourToSummary(lists, start);
-  const { counts, texts } = lists.times;
+  const { counts, stringCounts: texts } = lists.times;
   let at = start + 1;
   // Fast path without an object per hour, to spare the garbage collector. It cannot handle strings or `increase`, and
   // stops before the last hour, which supplies the last reading.
@@ -497,7 +501,7 @@ export function hoursToSummary(lists: HourLists, start: number, end: number): Su
 }
 
 function hourToSummary(lists: HourLists, at: number): Summary {
-  const { firstsMs, lastsMs, counts, texts } = lists.times;
+  const { firstsMs, lastsMs, counts, stringCounts: texts } = lists.times;
   const count = counts[at] ?? 0;
   return {
     count,

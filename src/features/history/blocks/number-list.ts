@@ -11,18 +11,18 @@ import { integerMax, readIntegers, writeIntegers } from './integer-list.js';
 const scales: readonly number[] = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12];
 
 /**
- * The first byte of a list is either `floatsForm`, if all numbers are stored as floats, or the number of decimals plus
+ * The first byte of a list is either `onlyFloatsHeader`, if all numbers are stored as floats, or the number of decimals plus
  * these flags:
- * - `singleFlag`: the numbers were 32-bit floats, so the reader must round them to 32 bits after unscaling.
+ * - `float32Flag`: the numbers were 32-bit floats, so the reader must round them to 32 bits after unscaling.
  * - `exceptionsFlag`: exceptions follow the integers.
  */
-const singleFlag = 0x20;
+const float32Flag = 0x20;
 const exceptionsFlag = 0x40;
-const floatsForm = 0x80;
+const onlyFloatsHeader = 0x80;
 
 /** Estimated costs in bits, for choosing the encoding. */
 const bitsOfDecimal = 3.3;
-const bitsOfSingle = 28;
+const bitsOfFloat32 = 28;
 const bitsOfDouble = 56;
 const bitsOfException = 72;
 
@@ -38,15 +38,15 @@ export function writeNumbers(writer: ByteWriter, numbers: readonly number[]): vo
   // times faster.
   const list = count <= sharedList.length ? sharedList : new Float64Array(count);
   list.set(numbers);
-  const { decimals, isSingle } = chooseForm(list, count);
+  const { decimals, isSingle } = chooseEncoding(list, count);
   const scale = scales[decimals];
   if (scale === undefined) {
-    writer.u8(floatsForm);
+    writer.u8(onlyFloatsHeader);
     writeFloats(writer, numbers);
     return;
   }
   const exceptionIndexes = scaleNumbers(list, count, scale, isSingle);
-  writer.u8(decimals + (isSingle ? singleFlag : 0) + (exceptionIndexes.length === 0 ? 0 : exceptionsFlag));
+  writer.u8(decimals + (isSingle ? float32Flag : 0) + (exceptionIndexes.length === 0 ? 0 : exceptionsFlag));
   writeIntegers(writer, list, count);
   if (exceptionIndexes.length === 0) return;
   writer.varint(exceptionIndexes.length);
@@ -75,13 +75,13 @@ function scaleNumbers(list: Float64Array, count: number, scale: number, isSingle
 /** Reads `count` numbers. Malformed input marks the reader as failed. */
 export function readNumbers(reader: ByteReader, count: number): number[] {
   if (count === 0) return [];
-  const form = reader.u8();
-  if (form === floatsForm) return readFloats(reader, count);
-  const scale = scales[form & ~(singleFlag | exceptionsFlag)];
+  const header = reader.u8();
+  if (header === onlyFloatsHeader) return readFloats(reader, count);
+  const scale = scales[header & ~(float32Flag | exceptionsFlag)];
   if (scale === undefined) reader.fail();
   const decimal = readIntegers(reader, count, scale ?? 1);
-  const numbers = (form & singleFlag) === 0 ? decimal : decimal.map(Math.fround);
-  if ((form & exceptionsFlag) === 0) return numbers;
+  const numbers = (header & float32Flag) === 0 ? decimal : decimal.map(Math.fround);
+  if ((header & exceptionsFlag) === 0) return numbers;
   const exceptions = readFloats(reader, reader.varint());
   for (const [index, at] of readIntegers(reader, exceptions.length, 1).entries()) {
     if (numbers[at] === undefined) reader.fail();
@@ -131,7 +131,7 @@ interface Encoding {
  * Chooses the cheapest encoding. Field buses carry 32-bit floats, in which 21.3 is 21.299999237060547, so this also
  * tries to treat the numbers as decimals that were rounded to 32 bits.
  */
-function chooseForm(numbers: Float64Array, count: number): Encoding {
+function chooseEncoding(numbers: Float64Array, count: number): Encoding {
   const double = chooseDecimals(numbers, count, false);
   // All numbers are integers, so no encoding is cheaper.
   if (double.bits === 0) return double;
@@ -151,7 +151,7 @@ function chooseDecimals(numbers: Float64Array, count: number, isSingle: boolean)
     counts[decimals] = (counts[decimals] ?? 0) + 1;
   }
   let best = scales.length;
-  let bestBits = count * (isSingle ? bitsOfSingle : bitsOfDouble);
+  let bestBits = count * (isSingle ? bitsOfFloat32 : bitsOfDouble);
   let exceptions = count;
   for (let decimals = 0; decimals < scales.length && exceptions > 0; decimals += 1) {
     exceptions -= counts[decimals] ?? 0;

@@ -29,7 +29,7 @@ const pipeSurveyLength = 64_000_000;
 /**
  * The import assigns each column a role, such as time, device or reading. Columns with these roles may have numbers.
  */
-const rolesOfValues: ReadonlySet<string> = new Set(['reading', ...valueRoles.filter((role) => role !== 'text')]);
+const numericRoles: ReadonlySet<string> = new Set(['reading', ...valueRoles.filter((role) => role !== 'text')]);
 
 /**
  * Opens the input of `scalebus readings import`: a CSV file (plain or gzipped), a workbook or a Parquet file, as
@@ -43,8 +43,8 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
     const { bytesRead } = await handle.read(bytes, 0, length, position);
     return bytes.subarray(0, bytesRead);
   };
-  const first = await readAt(null, chunkBytes);
-  if (bytesToText(first.subarray(0, 4)) === 'PAR1') {
+  const firstChunk = await readAt(null, chunkBytes);
+  if (bytesToText(firstChunk.subarray(0, 4)) === 'PAR1') {
     const { readParquet } = await import('../files/read-parquet.js');
     const slice = async (start: number, end = size): Promise<ArrayBuffer> =>
       (await readAt(start, Math.min(end, size) - start)).buffer;
@@ -52,7 +52,7 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
     return { ...file, progressAt: (line) => line / file.rowCount };
   }
   let readBytes = 0;
-  const bufferedChunks = new Map([[0, Promise.resolve(first)]]);
+  const bufferedChunks = new Map([[0, Promise.resolve(firstChunk)]]);
   // The file is read in several passes. Chunks of a pipe are buffered for the next pass, and released in the last.
   const readPipe = (position: number, pass: Pass): Promise<Uint8Array> => {
     const reading = bufferedChunks.get(position) ?? readAt(null, chunkBytes).then((chunk) => chunk.slice());
@@ -69,9 +69,9 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
       yield chunk;
     }
   }
-  if (isWorkbook(first)) return openWorkbook(await buffer(readChunks('last')), { ...options, delimiter: ',' });
+  if (isWorkbook(firstChunk)) return openWorkbook(await buffer(readChunks('last')), { ...options, delimiter: ',' });
   // 0x1f 0x8b is the magic number of gzip.
-  const read = first[0] === 0x1f && first[1] === 0x8b ? (pass: Pass) => gunzip(readChunks(pass)) : readChunks;
+  const read = firstChunk[0] === 0x1f && firstChunk[1] === 0x8b ? (pass: Pass) => gunzip(readChunks(pass)) : readChunks;
   const surveyLength = stats.isFile() ? Infinity : pipeSurveyLength;
   return { ...(await readCsv({ read, surveyLength }, options)), progressAt: () => readBytes / size };
 }
@@ -80,16 +80,20 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
 async function openWorkbook(bytes: Uint8Array, options: FileOptions): Promise<OpenedFile> {
   const findHeaderOf = (all: SheetRows): Header | undefined =>
     findHeader(bytesToText(sheetToCsv(all.slice(0, headLines))), options);
-  const { rows, exact, notes } = await readSheet(bytes, options, (all) => findHeaderOf(all) !== undefined);
+  const {
+    rows,
+    exact: numericCells,
+    notes,
+  } = await readSheet(bytes, options, (all) => findHeaderOf(all) !== undefined);
   const header = findHeaderOf(rows);
   // A sheet can pad the number 42 to 00042. `sheetToCsv` drops such zeros in the columns that are marked here, because
   // a meter reading would otherwise be imported as a string.
-  const isValueColumn = header && findColumns(header, options).map(({ role }) => rolesOfValues.has(role));
+  const isValueColumn = header && findColumns(header, options).map(({ role }) => numericRoles.has(role));
   const csv = sheetToCsv(rows, isValueColumn);
   async function* read(): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < csv.length; at += chunkBytes) yield csv.subarray(at, at + chunkBytes);
   }
-  const file = await readCsv({ read, exact }, options);
+  const file = await readCsv({ read, numericCells }, options);
   return { ...file, notes: [...notes, ...file.notes], progressAt: (line) => line / rows.length };
 }
 

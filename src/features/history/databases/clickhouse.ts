@@ -33,7 +33,7 @@ const pollMs = 200;
  */
 export class ClickHouse implements HistoryDatabase {
   /** This database can compute the aggregate `increase`, the consumption of a meter. */
-  readonly countsMeters = true;
+  readonly supportsIncrease = true;
   /** Large, because a mutation rewrites whole parts, and so costs the same for one device as for many. */
   readonly devicesPerRemovalMax = 1000;
   readonly #config: DatabaseConfig;
@@ -112,7 +112,7 @@ export class ClickHouse implements HistoryDatabase {
    * `needsIncrease` the consumption of a meter, for which a drop counts as a reset to 0.
    */
   summarize(filter: SummaryFilter): Promise<readonly Row[]> {
-    const { originMs, everyMs, needsEnds, needsIncrease, limit } = filter;
+    const { originMs, everyMs, needsFirstAndLast: needsEnds, needsIncrease, limit } = filter;
     const isNumeric = "type != 'text'";
     const columns = [
       `device, property, intDiv(ms - (${originMs}), ${everyMs}) AS period, count() AS readings, min(ms) AS first_ms, max(ms) AS last_ms`,
@@ -195,7 +195,7 @@ export class ClickHouse implements HistoryDatabase {
       const refusal = await this.#http.insert({
         path: '/',
         parameters: this.#supportsToken
-          ? { ...parameters, [clickHouseToken.setting]: clickHouseToken.draw() }
+          ? { ...parameters, [clickHouseToken.setting]: clickHouseToken.create() }
           : parameters,
         body: bytes.view(),
         contentType: 'application/octet-stream',

@@ -32,13 +32,13 @@ const retry = { attempts: 1000, backoff: '1s', backoffMax: '5m' } as const;
  *
  * Resolves with a function that stops the consumer on this node.
  */
-export async function collectEdges(
+export async function forwardEdgeReports(
   host: FeatureHost,
   { history, topics, send }: EdgeCollection,
 ): Promise<() => Promise<void>> {
   const { streams } = await host.use(streamsFeature);
-  await define(streams, history, [{ edge: '*', stream: `history.${history}.inbox`, topics }]);
-  const consumer = (await streams.open(nameOf(history))).consumer('database', { retry });
+  await defineHubStream(streams, history, [{ edge: '*', stream: `history.${history}.inbox`, topics }]);
+  const consumer = (await streams.open(hubStreamName(history))).consumer('database', { retry });
   // `builtIn` marks the handler as part of scalebus itself. `outsideCalls` detaches it from any RPC call in progress.
   const options = { concurrencyMax: 1000, [builtIn]: true };
   return outsideCalls(async () =>
@@ -47,15 +47,15 @@ export async function collectEdges(
 }
 
 /** Stops the edges from sending to this history. Records that were already collected stay in the stream. */
-export async function stopCollectingEdges(host: FeatureHost, history: string): Promise<void> {
+export async function stopEdgeUploads(host: FeatureHost, history: string): Promise<void> {
   const { streams } = await host.use(streamsFeature);
-  if (streams.definitionOf(nameOf(history)) !== undefined) await define(streams, history, []);
+  if (streams.definitionOf(hubStreamName(history)) !== undefined) await defineHubStream(streams, history, []);
 }
 
-async function define(streams: NodeStreams, history: string, sources: readonly StreamSource[]): Promise<void> {
-  await setStream(streams, nameOf(history), sources.length === 0 ? baseSettings : { ...baseSettings, sources });
+async function defineHubStream(streams: NodeStreams, history: string, sources: readonly StreamSource[]): Promise<void> {
+  await setStream(streams, hubStreamName(history), sources.length === 0 ? baseSettings : { ...baseSettings, sources });
 }
 
-function nameOf(history: string): string {
+function hubStreamName(history: string): string {
   return `history.${history}.edges`;
 }

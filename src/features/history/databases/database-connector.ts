@@ -9,7 +9,7 @@
 import { every } from '../../../base/time/every.js';
 import { cautiousMs } from '../../../base/time/cautious-time.js';
 import type { BridgeContext, BridgeEnd, BridgeLink, BridgeMessage } from '../../bridges/api/bridge.js';
-import { type Item, Outcome, requireOneHost } from '../../bridges/api/feature-bridge.js';
+import { type EncodedMessage, BatchOutcome, requireOneHost } from '../../bridges/api/feature-bridge.js';
 import type { EventRows } from '../intake/history-intake.js';
 import { type Change, devicesOf, joinChanges, withoutRemovedRows } from './changes.js';
 import { HeldDevices, type HoldingParts } from './held-devices.js';
@@ -19,7 +19,7 @@ import { Removals } from './removals.js';
 /** The removal state of one link: the deletions that are running, and the devices whose changes are held. */
 export interface LinkRemovals {
   readonly removals: Removals;
-  readonly held: HeldDevices;
+  readonly heldDevices: HeldDevices;
 }
 
 export interface DatabaseConnectorOptions extends Pick<DatabaseConfig, 'tables' | 'timeoutMs'>, HoldingParts {
@@ -76,20 +76,25 @@ export function createDatabaseConnector(open: OpenDatabase, findOptions: () => D
 
 function createLink(database: HistoryDatabase, options: DatabaseConnectorOptions, context: BridgeContext): BridgeLink {
   const removals = new Removals(database, context, options.describe);
-  const held = new HeldDevices(options, database, removals, context);
-  const link = { removals, held };
+  const heldDevices = new HeldDevices(options, database, removals, context);
+  const link = { removals, heldDevices };
   options.links.add(link);
   context.cancel.listen(() => void options.links.delete(link));
   const waitMs = Math.min(removalWaitMs, context.sendTimeoutMs / 4);
   return {
     async send(batch) {
-      const outcome = new Outcome(batch, context);
+      const outcome = new BatchOutcome(batch, context);
       const items = outcome.encode(options.toChange);
-      const { free, aside } = splitChanges(items, await beginRemovals(items, link, waitMs), link, outcome);
-      const changes = aside.map(({ message, data }) => ({ device: message.key, change: data }));
-      const reason = changes.length === 0 ? undefined : await held.hold(changes, waitMs);
-      if (reason !== undefined) outcome.fail(aside, { kind: 'wait', reason });
-      await outcome.send(free, (subset) => database.write(joinChanges(subset.map(({ data }) => data))));
+      const { free: toWrite, aside: toHold } = splitChanges(
+        items,
+        await beginRemovals(items, link, waitMs),
+        link,
+        outcome,
+      );
+      const changes = toHold.map(({ message, data }) => ({ device: message.key, change: data }));
+      const reason = changes.length === 0 ? undefined : await heldDevices.hold(changes, waitMs);
+      if (reason !== undefined) outcome.fail(toHold, { kind: 'wait', reason });
+      await outcome.send(toWrite, (subset) => database.write(joinChanges(subset.map(({ data }) => data))));
       return outcome.failures();
     },
     close: () => database.close(),
@@ -101,8 +106,8 @@ function createLink(database: HistoryDatabase, options: DatabaseConnectorOptions
  * has finished or has become pending.
  */
 async function beginRemovals(
-  items: readonly Item<Change>[],
-  { removals, held }: LinkRemovals,
+  items: readonly EncodedMessage<Change>[],
+  { removals, heldDevices }: LinkRemovals,
   waitMs: number,
 ): Promise<ReadonlySet<string>> {
   const removed = new Set(items.flatMap(({ data }) => ('removed' in data ? [data.removed] : [])));
@@ -110,23 +115,23 @@ async function beginRemovals(
   // removal is neither in this batch nor pending, an operator has skipped the removal. Stop deleting, or the new rows
   // would be deleted too. `abandon` does nothing for a device without a removal.
   for (const { message } of items) {
-    if (!removed.has(message.key) && !held.has(message.key)) removals.abandon(message.key);
+    if (!removed.has(message.key) && !heldDevices.has(message.key)) removals.abandon(message.key);
   }
   const waiting = new Set<string>();
   const started: string[] = [];
   for (const device of removed) {
-    if (!held.has(device)) started.push(device);
+    if (!heldDevices.has(device)) started.push(device);
     // The device already has a pending removal. `renew` restarts it, or returns false if that is not possible now.
-    else if (!held.renew(device)) waiting.add(device);
+    else if (!heldDevices.renew(device)) waiting.add(device);
   }
   if (started.length > 0) await removals.request(started, waitMs);
   for (const device of started) {
-    // `finish` forgets the removal if it has completed. If it has not, try to make it pending. `add` can refuse that,
+    // `forgetIfDone` forgets the removal if it has completed. If it has not, try to make it pending. `add` can refuse that,
     // for example at its limit, and the removal then waits in the queue.
-    removals.finish(device);
+    removals.forgetIfDone(device);
     if (removals.findBlockReason(device) === undefined) continue;
-    held.add(device);
-    if (!held.has(device)) waiting.add(device);
+    heldDevices.add(device);
+    if (!heldDevices.has(device)) waiting.add(device);
   }
   return waiting;
 }
@@ -139,13 +144,13 @@ async function beginRemovals(
  * - The queue, if it can be neither written nor held. It is then reported to `outcome` as waiting.
  */
 function splitChanges(
-  items: readonly Item<Change>[],
+  items: readonly EncodedMessage<Change>[],
   waitingRemovals: ReadonlySet<string>,
-  { removals, held }: LinkRemovals,
-  outcome: Outcome,
-): Record<'free' | 'aside', Item<EventRows>[]> {
+  { removals, heldDevices: held }: LinkRemovals,
+  outcome: BatchOutcome,
+): Record<'free' | 'aside', EncodedMessage<EventRows>[]> {
   const changes = withoutRemovedRows(items.map(({ data }) => data));
-  const groups: Record<'free' | 'aside', Item<EventRows>[]> = { free: [], aside: [] };
+  const groups: Record<'free' | 'aside', EncodedMessage<EventRows>[]> = { free: [], aside: [] };
   const waitReasonByKey = new Map<string, string>();
   for (const [at, item] of items.entries()) {
     const data = changes[at] ?? item.data;

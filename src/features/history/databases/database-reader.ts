@@ -94,9 +94,9 @@ export class DatabaseReader {
       // A counting statement scans all readings of its devices, so it normally covers no more devices than a
       // summarizing one. If all numbers must be fetched raw, however, the check ends after `readingsMax` scanned
       // readings, so larger batches are affordable.
-      const countStep = this.#needsAllNumbersRaw(query) ? devicesAtOnce : devicesPerBatch;
+      const devicesPerCount = this.#needsAllNumbersRaw(query) ? devicesAtOnce : devicesPerBatch;
       this.#checkRemainingReadings = () =>
-        this.#checkReadings({ ...query, devices: query.devices.slice(at) }, stretches, countStep);
+        this.#checkRawReadingLimit({ ...query, devices: query.devices.slice(at) }, stretches, devicesPerCount);
     }
     for (; at < query.devices.length; at += devicesPerBatch) {
       const found: SummaryIndex = new Map();
@@ -161,7 +161,13 @@ export class DatabaseReader {
     const { devices, aggregates } = query;
     const needsIncrease = aggregates.includes('increase');
     const needsEnds = aggregates.includes('first') || aggregates.includes('last');
-    const filter: SummaryFilter = { ...query, ...stretch, needsEnds, needsIncrease, limit: databaseLimits.rowsMax + 1 };
+    const filter: SummaryFilter = {
+      ...query,
+      ...stretch,
+      needsFirstAndLast: needsEnds,
+      needsIncrease,
+      limit: databaseLimits.rowsMax + 1,
+    };
     const rows = await this.#runStatement((database) => database.summarize(filter)).catch((error: unknown) => {
       if (error instanceof ClusterError && error.code === 'too-large' && stretch.count * devices.length > 1) {
         return undefined;
@@ -180,11 +186,18 @@ export class DatabaseReader {
     return isExactRow(row) && (!this.#needsAllNumbersRaw(query) || readNumber(row['numbers']) === 0);
   }
 
-  async #checkReadings(query: StoreQuery, stretches: readonly Stretch[], step: number): Promise<void> {
+  async #checkRawReadingLimit(
+    query: StoreQuery,
+    stretches: readonly Stretch[],
+    devicesPerCount: number,
+  ): Promise<void> {
     let readings = 0;
-    for (let at = 0; at < query.devices.length; at += step) {
+    for (let at = 0; at < query.devices.length; at += devicesPerCount) {
       for (const stretch of stretches) {
-        readings += await this.#countReadings({ ...query, devices: query.devices.slice(at, at + step) }, stretch);
+        readings += await this.#countRawReadings(
+          { ...query, devices: query.devices.slice(at, at + devicesPerCount) },
+          stretch,
+        );
         if (readings > databaseLimits.readingsMax) throw tooManyReadings();
       }
     }
@@ -194,7 +207,7 @@ export class DatabaseReader {
    * Counts the raw readings that a stretch needs. It treats the stretch as one period, so the result has one row per
    * device and property.
    */
-  async #countReadings(query: StoreQuery, stretch: Stretch): Promise<number> {
+  async #countRawReadings(query: StoreQuery, stretch: Stretch): Promise<number> {
     const whole = { ...stretch, count: 1, everyMs: stretch.toMs - stretch.originMs };
     const rows = await this.#querySummaries({ ...query, aggregates: ['count'] }, whole);
     if (rows !== undefined) {
@@ -204,8 +217,8 @@ export class DatabaseReader {
     const half = devices.length >> 1;
     // A single device with too many properties for one result is counted later, while it is summarized.
     if (half === 0) return 0;
-    const first = await this.#countReadings({ ...query, devices: devices.slice(0, half) }, stretch);
-    return first + (await this.#countReadings({ ...query, devices: devices.slice(half) }, stretch));
+    const first = await this.#countRawReadings({ ...query, devices: devices.slice(0, half) }, stretch);
+    return first + (await this.#countRawReadings({ ...query, devices: devices.slice(half) }, stretch));
   }
 
   async #summarize(query: StoreQuery, stretch: Stretch, found: SummaryIndex): Promise<void> {

@@ -182,7 +182,7 @@ export class DatabaseStore implements HistoryStore {
   #createReader(cancel: CancelToken, completeness: StoreCompleteness | undefined): DatabaseReader {
     return new DatabaseReader(
       this.#runStatement,
-      this.#parts.database.countsMeters,
+      this.#parts.database.supportsIncrease,
       cancel,
       new Set(completeness?.removed),
     );

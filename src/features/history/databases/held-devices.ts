@@ -16,7 +16,7 @@ import type { Removals } from './removals.js';
 export interface HoldingParts {
   /** The pending removals by device. Their `owner` is the bridge's queue, which stores them along with its position. */
   readonly pending: PendingRemovals;
-  readonly held: HeldChanges;
+  readonly heldChanges: HeldChanges;
   /**
    * Whether removals may become pending and changes may be held. It is false if the stored list of pending removals is
    * not safe: a node of an earlier release would ignore it after taking over the queue, and merging the queue's
@@ -97,7 +97,7 @@ export class HeldDevices {
   }
 
   has(device: string): boolean {
-    return this.#parts.pending.all.has(device);
+    return this.#parts.pending.byDevice.has(device);
   }
 
   /** Whether `hold` currently accepts a change of this device. */
@@ -111,8 +111,8 @@ export class HeldDevices {
    */
   add(device: string): void {
     const { pending, mayHold } = this.#parts;
-    if (this.#context.cancel.cancelled || pending.all.size >= pendingMax || !mayHold()) return;
-    pending.all.set(device, { from: 0, isSkipped: false });
+    if (this.#context.cancel.cancelled || pending.byDevice.size >= pendingMax || !mayHold()) return;
+    pending.byDevice.set(device, { from: 0, isSkipped: false });
   }
 
   /**
@@ -121,8 +121,8 @@ export class HeldDevices {
    */
   renew(device: string): boolean {
     if (this.#writing.has(device) || !this.#parts.mayHold()) return false;
-    this.#parts.pending.all.set(device, { from: 0, isSkipped: false });
-    this.#removals.finish(device);
+    this.#parts.pending.byDevice.set(device, { from: 0, isSkipped: false });
+    this.#removals.forgetIfDone(device);
     this.#isTrimDue = true;
     return true;
   }
@@ -144,11 +144,11 @@ export class HeldDevices {
   }
 
   async #append(changes: readonly HeldChange[], timeoutMs: number): Promise<undefined> {
-    const { pending, held } = this.#parts;
+    const { pending, heldChanges: held } = this.#parts;
     const sequences = await within(this.#context.clock, timeoutMs, held.append(changes, pending.owner.queue));
     this.#checkOpen();
     for (const [at, { device }] of changes.entries()) {
-      const [removal, sequence = 0] = [pending.all.get(device), sequences[at]];
+      const [removal, sequence = 0] = [pending.byDevice.get(device), sequences[at]];
       // A lower sequence number means that the stream was removed and has started over.
       if (removal !== undefined && (removal.from === 0 || sequence < removal.from)) removal.from = sequence;
     }
@@ -171,7 +171,7 @@ export class HeldDevices {
     }
     this.#writing = new Set();
     this.#isCatchingUp = false;
-    if (this.#isTrimDue && this.#parts.held.exists) {
+    if (this.#isTrimDue && this.#parts.heldChanges.exists) {
       await this.#trim().catch((error: unknown) =>
         this.#warn('a history cannot free the space of the reports that have waited for a removal', error),
       );
@@ -184,15 +184,15 @@ export class HeldDevices {
    * only once.
    */
   async #reportLosses(): Promise<void> {
-    const { pending, held, onLoss } = this.#parts;
-    const listBefore = (first: number): [string, PendingRemoval][] =>
-      [...pending.all].filter(([, { from }]) => from > 0 && from < first);
-    const devicesWithHeldChanges = listBefore(Infinity).map(([device]) => device);
+    const { pending, heldChanges: held, onLoss } = this.#parts;
+    const listHeldBefore = (first: number): [string, PendingRemoval][] =>
+      [...pending.byDevice].filter(([, { from }]) => from > 0 && from < first);
+    const devicesWithHeldChanges = listHeldBefore(Infinity).map(([device]) => device);
     if (devicesWithHeldChanges.length === 0) {
       this.#streamId = undefined;
       return;
     }
-    const { id = '', first = 0 } = (await held.findInfo()) ?? {};
+    const { id = '', first: firstRetained = 0 } = (await held.findInfo()) ?? {};
     this.#checkOpen();
     const previousId = this.#streamId;
     this.#streamId = id;
@@ -200,10 +200,10 @@ export class HeldDevices {
     // means that this was already reported.
     if (previousId !== '' && (id === '' || id !== (previousId ?? id))) onLoss('was removed', devicesWithHeldChanges);
     // A full stream drops its oldest records. A device has lost changes if its first one is no longer retained.
-    const truncated = listBefore(first);
+    const truncated = listHeldBefore(firstRetained);
     if (truncated.length === 0) return;
-    pending.owner.countLost(first - Math.min(...truncated.map(([, { from }]) => from)));
-    for (const [, removal] of truncated) removal.from = first;
+    pending.owner.countLost(firstRetained - Math.min(...truncated.map(([, { from }]) => from)));
+    for (const [, removal] of truncated) removal.from = firstRetained;
     onLoss(
       streamFullMessage,
       truncated.map(([device]) => device),
@@ -216,7 +216,7 @@ export class HeldDevices {
     const requested: string[] = [];
     const deletedDevices: string[] = [];
     // `isSkipped` marks a removal that was abandoned. It has ended as soon as no statement for it is running.
-    for (const [device, { isSkipped }] of this.#parts.pending.all) {
+    for (const [device, { isSkipped }] of this.#parts.pending.byDevice) {
       if (this.#writing.has(device)) continue;
       if (isSkipped) removals.abandon(device);
       const hasEnded = isSkipped ? removals.findBlockReason(device) === undefined : removals.isDone(device);
@@ -239,8 +239,8 @@ export class HeldDevices {
     await this.#writeHeld(devices, positions);
     this.#checkOpen();
     for (const device of devices) {
-      pending.all.delete(device);
-      this.#removals.finish(device);
+      pending.byDevice.delete(device);
+      this.#removals.forgetIfDone(device);
     }
     this.#writing = new Set();
     this.#isTrimDue ||= positions.size > 0;
@@ -248,10 +248,10 @@ export class HeldDevices {
   }
 
   async #writeHeld(devices: readonly string[], positions: Map<string, number>): Promise<void> {
-    const { pending, held, onLoss } = this.#parts;
+    const { pending, heldChanges: held, onLoss } = this.#parts;
     const starts = new Map<string, number>();
     for (const device of devices) {
-      const from = positions.get(device) ?? pending.all.get(device)?.from ?? 0;
+      const from = positions.get(device) ?? pending.byDevice.get(device)?.from ?? 0;
       if (from > 0) starts.set(device, from);
     }
     const onGap = ({ reason }: StreamGap): void =>
@@ -277,12 +277,12 @@ export class HeldDevices {
    * changes are gone.
    */
   async #trim(): Promise<void> {
-    const { pending, held } = this.#parts;
+    const { pending, heldChanges: held } = this.#parts;
     const next = await held.readNext();
     await this.#appending;
     this.#checkOpen();
     // A `from` of 0 means that the device has no held changes, so it needs nothing from the stream.
-    const needed = Math.min(next, ...Array.from(pending.all.values(), ({ from }) => from || next));
+    const needed = Math.min(next, ...Array.from(pending.byDevice.values(), ({ from }) => from || next));
     await pending.owner.save();
     await held.trim(needed);
     this.#isTrimDue = false;

@@ -49,7 +49,7 @@ export interface SummaryFilter extends ReadingFilter {
    * Whether the first and last values are needed. If false, the columns `first_…` and `last_…` may be missing, except
    * for the times.
    */
-  readonly needsEnds: boolean;
+  readonly needsFirstAndLast: boolean;
   /** Whether the column `increase`, the consumption that a meter has counted, is needed. */
   readonly needsIncrease: boolean;
 }
@@ -67,7 +67,7 @@ export interface EntryFilter extends Window {
  */
 export interface HistoryDatabase {
   /** Whether `summarize` can compute the column `increase`, the consumption that a meter has counted. */
-  readonly countsMeters: boolean;
+  readonly supportsIncrease: boolean;
   /** Maximum number of devices in one call of `remove`. */
   readonly devicesPerRemovalMax: number;
   /** Creates any missing tables. Several nodes may call this concurrently. */

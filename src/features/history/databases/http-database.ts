@@ -29,7 +29,7 @@ export interface DatabaseRequest {
 export class HttpDatabase {
   readonly #config: DatabaseConfig;
   readonly #dialect: HttpDialect;
-  readonly #client = new HttpClient({ answerBytesMax: 64 * 1024 * 1024, resends: true });
+  readonly #client = new HttpClient({ responseBytesMax: 64 * 1024 * 1024, resends: true });
 
   constructor(config: DatabaseConfig, dialect: HttpDialect) {
     this.#config = config;

@@ -32,7 +32,7 @@ const deleteTimeoutMs = 3_600_000;
 /** Stores a history in two measurements, which are written in the line protocol and read with InfluxQL. */
 export class InfluxDb implements HistoryDatabase {
   /** InfluxQL cannot express `increase`, which counts the new value instead of the difference after a meter resets. */
-  readonly countsMeters = false;
+  readonly supportsIncrease = false;
   /** Each device adds a condition to the statement, and the server parses conditions recursively. */
   readonly devicesPerRemovalMax = 100;
   readonly #http: HttpDatabase;
@@ -51,7 +51,7 @@ export class InfluxDb implements HistoryDatabase {
 
   /** Only checks the login and the database, because a measurement is created by its first point. */
   async prepare(): Promise<void> {
-    await this.#select(`SELECT ms FROM "${this.#tables.readings}" WHERE time < 0ms LIMIT 1`);
+    await this.#runStatement(`SELECT ms FROM "${this.#tables.readings}" WHERE time < 0ms LIMIT 1`);
   }
 
   async write({ readings, entries }: Changes): Promise<Refusal | undefined> {
@@ -74,7 +74,7 @@ export class InfluxDb implements HistoryDatabase {
 
   async removeRange({ device, ...range }: DeviceRange): Promise<boolean> {
     const where = selectReadings({ ...range, devices: [device] });
-    await this.#select(`DELETE FROM "${this.#tables.readings}" WHERE ${where}`, deleteTimeoutMs);
+    await this.#runStatement(`DELETE FROM "${this.#tables.readings}" WHERE ${where}`, deleteTimeoutMs);
     return true;
   }
 
@@ -93,34 +93,36 @@ export class InfluxDb implements HistoryDatabase {
   async listDevices(prefix: string, limit: number): Promise<readonly Row[]> {
     const where = prefix === '' ? '' : `WHERE device =~ /^${toPattern(prefix)}/`;
     const list = async (table: string): Promise<readonly Row[]> =>
-      (await this.#select(`SHOW TAG VALUES FROM "${table}" WITH KEY = device ${where} LIMIT ${limit}`)).map(
-        ({ value }) => withDevice({ device: value }),
+      (await this.#runStatement(`SHOW TAG VALUES FROM "${table}" WITH KEY = device ${where} LIMIT ${limit}`)).map(
+        ({ value }) => restoreEmptyDevice({ device: value }),
       );
     return [...(await list(this.#tables.readings)), ...(await list(this.#tables.entries))];
   }
 
   async summarize(filter: SummaryFilter): Promise<readonly Row[]> {
-    const { originMs, everyMs, needsEnds, limit } = filter;
+    const { originMs, everyMs, needsFirstAndLast: needsEnds, limit } = filter;
     const offsetMs = ((originMs % everyMs) + everyMs) % everyMs;
     const select = (columns: readonly string[], condition: string): Promise<readonly Row[]> => {
       const groups = `GROUP BY time(${everyMs}ms, ${offsetMs}ms), device, property fill(none)`;
-      return this.#select(
+      return this.#runStatement(
         `SELECT ${columns.join()} FROM "${this.#tables.readings}" WHERE ${selectReadings(filter)}${condition} ${groups}`,
       );
     };
     // A value is stored in three fields, so the first and the last reading of a period need three columns each.
     const cells = needsEnds ? ['type', 'number', 'text'] : [];
-    const ends = cells.map((cell) => `first("${cell}") AS first_${cell}, last("${cell}") AS last_${cell}`);
+    const firstAndLastColumns = cells.map(
+      (cell) => `first("${cell}") AS first_${cell}, last("${cell}") AS last_${cell}`,
+    );
     const counts = 'count(ms) AS readings, min(ms) AS first_ms, max(ms) AS last_ms';
-    const allRows = await select([counts, 'min(number) AS low, max(number) AS high', ...ends], '');
+    const allRows = await select([counts, 'min(number) AS low, max(number) AS high', ...firstAndLastColumns], '');
     // A second statement sums only the numeric readings. It also counts them, so that sum and count match even while
     // reports arrive. Huge numbers are excluded, because the server fails on an infinite sum, which JSON cannot
     // represent.
-    const summable = await select(
+    const sumRows = await select(
       ['count(number) AS numbers, min(number) AS low, max(number) AS high, sum(number) AS total'],
       ` AND "type" != 'text' AND number < 10000000000000000.0 AND number > -10000000000000000.0`,
     );
-    const byKey = new Map(summable.map((row) => [keyOf(row), row]));
+    const byKey = new Map(sumRows.map((row) => [keyOf(row), row]));
     const join = (row: Row): Row => {
       const period = Math.floor((readNumber(row['time']) - originMs) / everyMs);
       // `isExactRow` checks that the minimum and maximum are within 2^53, but only if the count `numbers` is not 0, so
@@ -134,7 +136,7 @@ export class InfluxDb implements HistoryDatabase {
 
   readReadings(filter: ReadingFilter): Promise<readonly Row[]> {
     const columns = 'device, property, ms, "type", number, "text"';
-    return this.#select(
+    return this.#runStatement(
       `SELECT ${columns} FROM "${this.#tables.readings}" WHERE ${selectReadings(filter)} LIMIT ${filter.limit}`,
     );
   }
@@ -152,7 +154,7 @@ export class InfluxDb implements HistoryDatabase {
     }
     if (name !== undefined) conditions.push(oneOf('name', [name]));
     const sql = `SELECT device, kind, "name", "value" FROM "${this.#tables.entries}" WHERE ${conditions.join(' AND ')} LIMIT ${limit}`;
-    return (await this.#select(sql)).map((row) => withDevice({ ...row, ms: row['time'] }));
+    return (await this.#runStatement(sql)).map((row) => restoreEmptyDevice({ ...row, ms: row['time'] }));
   }
 
   close(): Promise<void> {
@@ -161,12 +163,12 @@ export class InfluxDb implements HistoryDatabase {
 
   async #delete(condition: string): Promise<void> {
     for (const table of [this.#tables.readings, this.#tables.entries]) {
-      await this.#select(`DELETE FROM "${table}" WHERE ${condition}`, deleteTimeoutMs);
+      await this.#runStatement(`DELETE FROM "${table}" WHERE ${condition}`, deleteTimeoutMs);
     }
   }
 
   /** Runs a statement, and returns the rows of all series, each with the tags of its series. */
-  async #select(q: string, timeoutMs?: number): Promise<readonly Row[]> {
+  async #runStatement(q: string, timeoutMs?: number): Promise<readonly Row[]> {
     const body = new URLSearchParams({ q }).toString();
     const contentType = 'application/x-www-form-urlencoded';
     const response: unknown = JSON.parse(
@@ -195,7 +197,7 @@ function listOf(value: unknown, name: string): readonly unknown[] {
 }
 
 /** Converts the placeholder `noDevice` back to an empty device name. */
-function withDevice(row: Row): Row {
+function restoreEmptyDevice(row: Row): Row {
   return row['device'] === noDevice ? { ...row, device: '' } : row;
 }
 

@@ -34,7 +34,7 @@ export interface PendingParts {
  */
 export class PendingRemovals implements ConnectorState {
   /** Pending removals by device, oldest first. */
-  readonly all = new Map<string, PendingRemoval>();
+  readonly byDevice = new Map<string, PendingRemoval>();
   readonly #parts: PendingParts;
   #owner: ConnectorStateOwner | undefined;
 
@@ -43,7 +43,7 @@ export class PendingRemovals implements ConnectorState {
   }
 
   get keys(): readonly string[] {
-    return [...this.all.keys()];
+    return [...this.byDevice.keys()];
   }
 
   /** The queue that stores this state. It is known once `load` has run. */
@@ -65,15 +65,17 @@ export class PendingRemovals implements ConnectorState {
       );
     }
     this.#owner = owner;
-    this.all.clear();
-    for (const [device, from, isSkipped] of list) this.all.set(device, { from, isSkipped: isSkipped || isOutdated });
+    this.byDevice.clear();
+    for (const [device, from, isSkipped] of list) {
+      this.byDevice.set(device, { from, isSkipped: isSkipped || isOutdated });
+    }
     const abandoned = isOutdated ? list.flatMap(([device, , isSkipped]) => (isSkipped ? [] : [device])) : [];
     if (abandoned.length > 0) this.#parts.onOutdated(abandoned);
   }
 
   toStored(): readonly StoredRemoval[] | undefined {
-    if (this.all.size === 0) return undefined;
-    return Array.from(this.all, ([device, { from, isSkipped }]) => [device, from, isSkipped]);
+    if (this.byDevice.size === 0) return undefined;
+    return Array.from(this.byDevice, ([device, { from, isSkipped }]) => [device, from, isSkipped]);
   }
 
   /**
@@ -82,7 +84,7 @@ export class PendingRemovals implements ConnectorState {
    */
   async skip(): Promise<boolean> {
     const [device, removal] =
-      [...this.all].find(([key, { isSkipped }]) => !isSkipped && !this.#parts.isDeleted(key)) ?? [];
+      [...this.byDevice].find(([key, { isSkipped }]) => !isSkipped && !this.#parts.isDeleted(key)) ?? [];
     if (removal === undefined) return false;
     await this.owner.deadLetter({ topic: removeTopic, value: device }, 'attempts', 'skipped on request');
     removal.isSkipped = true;

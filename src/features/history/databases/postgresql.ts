@@ -77,7 +77,7 @@ const rowErrorStates = /^(?:2[23]...|54000)$/;
  */
 class Postgresql implements HistoryDatabase {
   /** This database can compute the aggregate `increase`, the consumption of a meter. */
-  readonly countsMeters = true;
+  readonly supportsIncrease = true;
   /** One device per call, so that a device whose rows are locked or protected does not block others. */
   readonly devicesPerRemovalMax = 1;
   readonly #pool: DatabasePool;
@@ -86,13 +86,13 @@ class Postgresql implements HistoryDatabase {
   readonly #entries: string;
   readonly #clock: Clock;
   /** After a delete step that took less than this, the step size doubles. */
-  readonly #quickMs: number;
+  readonly #fastStepMs: number;
   /** Number of rows that the next delete step covers. Shared by removals and expiry. */
   #stepRows = stepRows.first;
 
   constructor(pool: DatabasePool, tables: Tables, clock: Clock, timeoutMs: number) {
     this.#clock = clock;
-    this.#quickMs = Math.min(1000, timeoutMs / 8);
+    this.#fastStepMs = Math.min(1000, timeoutMs / 8);
     this.#pool = pool;
     this.#tables = tables;
     this.#readings = `"${tables.readings}"`;
@@ -101,15 +101,15 @@ class Postgresql implements HistoryDatabase {
 
   async prepare(): Promise<void> {
     const { readings, entries } = this.#tables;
-    const name = 'text COLLATE "C"';
+    const nameType = 'text COLLATE "C"';
     await this.#create(
       readings,
-      `device ${name}, time timestamptz, property ${name}, type text NOT NULL, number float8, text text, PRIMARY KEY (device, time, property)`,
+      `device ${nameType}, time timestamptz, property ${nameType}, type text NOT NULL, number float8, text text, PRIMARY KEY (device, time, property)`,
       'USING brin (time)',
     );
     await this.#create(
       entries,
-      `time timestamptz, device ${name}, kind text, name ${name}, digest bigint, value text NOT NULL, PRIMARY KEY (time, device, kind, name, digest)`,
+      `time timestamptz, device ${nameType}, kind text, name ${nameType}, digest bigint, value text NOT NULL, PRIMARY KEY (time, device, kind, name, digest)`,
       '(device, time)',
     );
   }
@@ -181,14 +181,14 @@ class Postgresql implements HistoryDatabase {
    * `needsIncrease` the consumption of a meter, for which a drop counts as a reset to 0.
    */
   summarize(filter: SummaryFilter): Promise<readonly Row[]> {
-    const { originMs, everyMs, needsEnds, needsIncrease, limit } = filter;
+    const { originMs, everyMs, needsFirstAndLast: needsEnds, needsIncrease, limit } = filter;
     const { where, values } = selectReadings(filter);
     // Huge numbers are excluded from sums, because an overflow would fail the statement.
-    const small = `CASE WHEN abs(number) < 1e16 THEN number END`;
+    const summableSql = `CASE WHEN abs(number) < 1e16 THEN number END`;
     // The index of a row's period. Half a millisecond is added so that a rounding error cannot move a row at the start
     // of a period into the previous one.
     const period = `floor((date_part('epoch', time - '${timeToText(originMs)}'::timestamptz) * 1000 + 0.5) / ${everyMs})`;
-    let rows = `SELECT device, property, time, number, ${small} AS small, ${period} AS period FROM ${this.#readings} WHERE ${where}`;
+    let rows = `SELECT device, property, time, number, ${summableSql} AS small, ${period} AS period FROM ${this.#readings} WHERE ${where}`;
     const columns = [
       'count(*) AS readings, min(time) AS first_time, max(time) AS last_time',
       'count(number) AS numbers, min(number) AS low, max(number) AS high, sum(small) AS total',
@@ -286,7 +286,7 @@ class Postgresql implements HistoryDatabase {
     const [rows, beganMs] = [this.#stepRows, this.#clock.now()];
     try {
       const isLast = await step(rows);
-      if (!isLast && this.#clock.now() - beganMs < this.#quickMs) this.#stepRows = Math.min(stepRows.most, 2 * rows);
+      if (!isLast && this.#clock.now() - beganMs < this.#fastStepMs) this.#stepRows = Math.min(stepRows.most, 2 * rows);
       return isLast;
     } catch (error) {
       // 57014 is the code of the server's own `statement_timeout`.
@@ -362,8 +362,8 @@ class Conditions {
 function selectReadings(filter: Omit<ReadingFilter, 'limit'>): Conditions {
   const conditions = new Conditions(filter).oneOf('device', filter.devices);
   // `^@` means "starts with". With the dots, `motor` matches `motor` and `motor.speed`, but not `motorway`.
-  const starts = filter.properties?.map((path) => `${path}.`);
-  return starts === undefined ? conditions : conditions.any("(property || '.') ^@", starts);
+  const prefixes = filter.properties?.map((path) => `${path}.`);
+  return prefixes === undefined ? conditions : conditions.any("(property || '.') ^@", prefixes);
 }
 
 function toArray(strings: readonly string[]): string {

@@ -12,13 +12,13 @@ interface Removal {
    * When the removal was last requested. `abandon` sets it to `-Infinity` during a step, so that the removal is dropped
    * afterwards as no longer requested.
    */
-  askedMs: number;
+  requestedMs: number;
   /** Earliest time for the next step. */
   dueMs: number;
   /** Number of consecutive failed steps. */
   failures: number;
   /** Error message of the last step, if it failed. */
-  fault: string | undefined;
+  errorMessage: string | undefined;
   /** Whether the warning about a slow removal was logged. */
   isLogged: boolean;
 }
@@ -70,7 +70,7 @@ export class Removals {
   /** Describes a removal whose last step failed. One that is merely slow is not an error. */
   findError(): string | undefined {
     for (const device of this.#removalsByDevice.keys()) {
-      const errorMessage = this.#find(device)?.fault;
+      const errorMessage = this.#find(device)?.errorMessage;
       if (errorMessage !== undefined) return `it cannot remove ${device}: ${errorMessage}`;
     }
     return undefined;
@@ -83,9 +83,9 @@ export class Removals {
     const started: Removal[] = [];
     for (const device of devices) {
       const existing = this.#find(device);
-      const times = { beganMs: nowMs, askedMs: nowMs, dueMs: nowMs };
-      const removal = existing ?? { ...times, stage: 'waiting', failures: 0, fault: undefined, isLogged: false };
-      removal.askedMs = nowMs;
+      const times = { beganMs: nowMs, requestedMs: nowMs, dueMs: nowMs };
+      const removal = existing ?? { ...times, stage: 'waiting', failures: 0, errorMessage: undefined, isLogged: false };
+      removal.requestedMs = nowMs;
       this.#removalsByDevice.set(device, removal);
       if (existing === undefined) started.push(removal);
       if (removal.isLogged || removal.stage === 'done' || nowMs - removal.beganMs < slowMs) continue;
@@ -104,7 +104,7 @@ export class Removals {
   findBlockReason(device: string): string | undefined {
     const removal = this.#find(device);
     if (removal === undefined) return undefined;
-    return `the removal of ${device} is not finished, and skipping it would leave its rows in the database: ${removal.fault ?? 'its rows are being deleted'}`;
+    return `the removal of ${device} is not finished, and skipping it would leave its rows in the database: ${removal.errorMessage ?? 'its rows are being deleted'}`;
   }
 
   isDone(device: string): boolean {
@@ -112,7 +112,7 @@ export class Removals {
   }
 
   /** Drops a removal if its rows are deleted. */
-  finish(device: string): void {
+  forgetIfDone(device: string): void {
     if (this.isDone(device)) this.#removalsByDevice.delete(device);
   }
 
@@ -122,7 +122,7 @@ export class Removals {
    */
   abandon(device: string): void {
     const removal = this.#removalsByDevice.get(device);
-    if (removal?.stage === 'running') removal.askedMs = -Infinity;
+    if (removal?.stage === 'running') removal.requestedMs = -Infinity;
     else this.#removalsByDevice.delete(device);
   }
 
@@ -130,7 +130,7 @@ export class Removals {
   #find(device: string): Removal | undefined {
     const removal = this.#removalsByDevice.get(device);
     if (removal === undefined || removal.stage === 'running') return removal;
-    if (this.#context.clock.now() - removal.askedMs <= unrequestedMsMax) return removal;
+    if (this.#context.clock.now() - removal.requestedMs <= unrequestedMsMax) return removal;
     this.#removalsByDevice.delete(device);
     return undefined;
   }
@@ -170,7 +170,7 @@ export class Removals {
     }
     for (const [device, removal] of group) {
       removal.stage = remaining.has(device) ? 'waiting' : 'done';
-      removal.fault = errorMessage;
+      removal.errorMessage = errorMessage;
       if (errorMessage !== undefined) removal.dueMs = clock.now() + retryDelayMs(backoff, removal.failures);
       removal.failures = errorMessage === undefined ? 0 : removal.failures + 1;
       // Reinsert the removal, which moves it to the end of the round-robin order.

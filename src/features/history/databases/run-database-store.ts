@@ -19,10 +19,10 @@ import { listStoredCounts } from '../embedded/partitions.js';
 import type { HistoryDefinition } from '../history-definition.js';
 import { historyTopics } from '../intake/history-topics.js';
 import { openIntake } from '../intake/open-intake.js';
-import { OwnTimes } from '../intake/own-times.js';
+import { TimestampAssigner } from '../intake/own-times.js';
 import type { RunningStore, StoreContext } from '../running-store.js';
 import type { Change } from './changes.js';
-import { collectEdges, stopCollectingEdges } from './collect-edges.js';
+import { forwardEdgeReports, stopEdgeUploads } from './collect-edges.js';
 import { createDatabaseConnector, type DatabaseConnectorOptions, type LinkRemovals } from './database-connector.js';
 import { DatabaseStore } from './database-store.js';
 import { HeldChanges } from './held-changes.js';
@@ -62,7 +62,7 @@ type Hooks = Omit<DatabaseConnectorOptions, 'tables' | 'timeoutMs'>;
 
 /** Validates the `database` field as its bridge would, without connecting. Rejects with `invalid-options`. */
 export async function checkDatabase(definition: HistoryDefinition, clock: Clock): Promise<void> {
-  await checkFeatureBridge(toPlan(definition), clock).catch((cause: unknown) => {
+  await checkFeatureBridge(toBridgePlan(definition), clock).catch((cause: unknown) => {
     throw new ClusterError('invalid-options', `database: ${withoutCode(errorText(cause))}`, { cause });
   });
 }
@@ -77,14 +77,14 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   // Converts device events to the rows to store.
   const intake = openIntake(host, context);
   // Remembers the timestamps that were assigned to reports that came without one.
-  const assignedTimes = new OwnTimes();
+  const assignedTimes = new TimestampAssigner();
   const toChange = ({ event: { topic, value }, timeMs, id }: BridgeMessage): Change =>
     findSentChange(topic, value) ??
-    intake.take(
+    intake.eventToRows(
       { recordId: id, ...(topic === collectedTopic ? readCollected(value) : { topic, value, timeMs }) },
       assignedTimes,
     );
-  const open = await databaseTypes[settingsOf(context).type].load();
+  const openDatabase = await databaseTypes[settingsOf(context).type].load();
   let expiryError: unknown;
   const onExpiry = (error: unknown): void => void (expiryError = error);
   // The removal state of each open connection to the database. A removal deletes all rows of a device.
@@ -94,7 +94,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   // A slow removal would block the bridge's queue, so it is moved to a list of pending removals. Until it has finished,
   // the later changes of its device are held in a separate stream, where it cannot delete them.
   const pending = new PendingRemovals({ isDeleted, onOutdated });
-  const held = new HeldChanges((await host.use(streams)).streams, name);
+  const heldChanges = new HeldChanges((await host.use(streams)).streams, name);
   // Undefined at first, because the bridge can start sending before `runFeatureBridge` returns it.
   let startedBridge: FeatureBridge | undefined;
   const describe = (error: unknown): string => startedBridge?.describe(error) ?? 'the database has failed';
@@ -102,31 +102,35 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   // after taking over the queue, and merging the queue's replicas after a network partition could drop it.
   const mayHold = (): boolean => startedBridge?.hasEarlierRelease() === false && !pending.owner.canMerge;
   const findKeepMs = (): number => findStoredRetention(host, context).keepMs;
-  const hooks = { findKeepMs, toChange, onExpiry, links, describe, pending, held, mayHold, onLoss };
-  const bridge = await runFeatureBridge(host, { ...toPlan(context, hooks), endState: pending });
+  const hooks = { findKeepMs, toChange, onExpiry, links, describe, pending, heldChanges, mayHold, onLoss };
+  const bridge = await runFeatureBridge(host, { ...toBridgePlan(context, hooks), connectorState: pending });
   startedBridge = bridge;
   // A bridge in this map keeps running without its history. List this one until the start has succeeded, so that after
   // a failure it keeps queueing reports until the next attempt replaces it.
   replacedBridgesOf(host).set(name, bridge);
   await stopInbox(host, name);
-  const stopConsumer = await collectEdges(host, {
+  const stopConsumer = await forwardEdgeReports(host, {
     history: name,
     topics: historyTopics(context),
     send: (event) => bridge.send(collectedTopic, event),
   });
   replacedBridgesOf(host).delete(name);
-  const database = open({ ...toConfig(context), clock, openServer: () => bridge.openServer() });
+  const database = openDatabase({ ...toConfig(context), clock, openServer: () => bridge.openServer() });
   return {
     store: new DatabaseStore({ clock, bridge, database, keepMs: settings.keepMs }),
     // Describes the current problem of this history for its status, if it has one.
     trouble: () => {
       const problem = bridge.findWriteError();
       if (problem !== undefined) return `it cannot write, so its messages wait in its queue: ${problem}`;
-      const skip = `scalebus bridge skip ${name}.history discards the oldest removal, and leaves its rows in the database`;
+      const skipAdvice = `scalebus bridge skip ${name}.history discards the oldest removal, and leaves its rows in the database`;
       for (const link of links) {
         const errorMessage = link.removals.findError();
-        if (errorMessage !== undefined) return `${errorMessage}. It retries, and records the other devices. ${skip}`;
-        if (link.held.fault !== undefined) return `${link.held.fault}. It retries, and records the other devices`;
+        if (errorMessage !== undefined) {
+          return `${errorMessage}. It retries, and records the other devices. ${skipAdvice}`;
+        }
+        if (link.heldDevices.fault !== undefined) {
+          return `${link.heldDevices.fault}. It retries, and records the other devices`;
+        }
       }
       return expiryError === undefined ? undefined : `it cannot delete old rows: ${bridge.describe(expiryError)}`;
     },
@@ -137,7 +141,7 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
       if (reason === 'replaced') replacedBridgesOf(host).set(name, bridge);
       if (reason !== 'removed') return;
       await bridge.stop(true);
-      await stopCollectingEdges(host, name);
+      await stopEdgeUploads(host, name);
     },
   };
 }
@@ -181,8 +185,12 @@ function createLossReports(host: FeatureHost, history: string): Pick<Hooks & Pen
  */
 async function stopInbox(host: FeatureHost, name: string): Promise<void> {
   const running = await host.use(streams);
-  const count = listStoredCounts(running.streams).get(name) ?? 1;
-  const embedded = new HistoryStreams(running.streams, name, count === 1 ? undefined : { index: 0, count });
+  const partitionCount = listStoredCounts(running.streams).get(name) ?? 1;
+  const embedded = new HistoryStreams(
+    running.streams,
+    name,
+    partitionCount === 1 ? undefined : { index: 0, count: partitionCount },
+  );
   if (!embedded.findMissing().includes('inbox')) await embedded.defineInbox([], []);
 }
 
@@ -196,9 +204,9 @@ function toConfig(definition: HistoryDefinition): Pick<DatabaseConfig, 'tables' 
 }
 
 /** Builds the plan of the history's bridge. Without `hooks`, the plan can only be validated, not run. */
-function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan {
+function toBridgePlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan {
   const { type } = settingsOf(definition);
-  const system = databaseTypes[type];
+  const databaseType = databaseTypes[type];
   // `fields` is the parsed resource document, and `texts` has the same fields as raw source strings. The bridge gets
   // the `database` part of each.
   const { fields, texts, keepsPlaceholders = false, warn } = must(definition.document, 'the document of a history');
@@ -225,6 +233,8 @@ function toPlan(definition: HistoryDefinition, hooks?: Hooks): FeatureBridgePlan
     keepsPlaceholders,
     warn,
     keyOf: createKeyReader(),
-    connectors: { [type]: { ...system, load: async () => createDatabaseConnector(await system.load(), options) } },
+    connectors: {
+      [type]: { ...databaseType, load: async () => createDatabaseConnector(await databaseType.load(), options) },
+    },
   };
 }

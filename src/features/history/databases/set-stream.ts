@@ -4,5 +4,5 @@ import type { NodeStreams } from '../../../state/streams/api/engine.js';
 /** Creates a stream with these settings, or updates the existing one. */
 export async function setStream(streams: NodeStreams, name: string, settings: StreamSettings): Promise<void> {
   const needsUpdate = streams.definitionOf(name) !== undefined && !streams.hasDefinition(name, settings);
-  await (needsUpdate ? streams.update(name, settings) : streams.join(name, settings));
+  await (needsUpdate ? streams.update(name, settings) : streams.defineIfAbsent(name, settings));
 }

@@ -5,7 +5,7 @@ import { Listeners } from '../../../base/listeners.js';
 
 import { createSharedYield } from '../../../base/time/turns.js';
 import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.js';
-import { cleanedFileBytes } from '../../../state/streams/api/engine.js';
+import { smallFileBytes } from '../../../state/streams/api/engine.js';
 import { DeviceSearch } from './device-search.js';
 import { FailureTracker } from './failure-tracker.js';
 import { flushData, flushNames, type FlushParts } from './flush.js';
@@ -29,7 +29,7 @@ import {
 import {
   findNeededBytes,
   firstRetainedDay,
-  isOutdated,
+  isPastRetention,
   type Job,
   type HistoryRetention,
   planJob,
@@ -50,7 +50,7 @@ type Planned = Pick<JobParts, 'view' | 'keepMs' | 'nowMs'>;
 
 /**
  * Holds the data of an embedded history on its leader node, and compacts it as in an LSM tree. `HistoryLeader` owns it,
- * and `InboxFollower` feeds it from the *inbox*, the stream that records the reports of devices.
+ * and `InboxReader` feeds it from the *inbox*, the stream that records the reports of devices.
  *
  * Inbox records collect in the `active` buffer. `freeze` makes that the frozen buffer, which a *flush* writes to disk
  * as *tables*. A table is an immutable, sorted list of pages, and each page is a stream record. The *manifest* lists
@@ -79,7 +79,7 @@ export class Compactor {
   readonly #ledger: Ledger;
   readonly #pages: PageStore;
   /** Checks and reserves (claims) disk space before work writes. */
-  readonly #headroom: HeadroomGuard;
+  readonly #diskSpace: HeadroomGuard;
   /** Bytes to claim on the next attempt of a job that ran out of space halfway, keyed by the job's first table. */
   readonly #retryClaimBytes = new WeakMap<Table, number>();
   /**
@@ -93,11 +93,11 @@ export class Compactor {
   readonly #jobs = new Set<Job>();
   #active = new FreshData();
   /**
-   * The buffer that is being flushed, and the inbox position that it reaches. `keptDay` is the first retained day at
+   * The buffer that is being flushed, and the inbox position that it reaches. `firstRetainedDay` is the first retained day at
    * the time of freezing, or `undefined` if the inbox had not been read by then.
    */
   #frozen:
-    | { readonly data: FreshData; readonly inboxPosition: InboxPosition; readonly keptDay: number | undefined }
+    | { readonly data: FreshData; readonly inboxPosition: InboxPosition; readonly firstRetainedDay: number | undefined }
     | undefined;
   /**
    * The first retained day at the time when the last flushed buffer was frozen. If it has not changed since, no day has
@@ -113,7 +113,7 @@ export class Compactor {
   /** The revision of `devices` that the last flush stored. */
   #storedDevicesRevision = 0;
   /** Rebuilds the device list. Set from the loss of the list until the rebuilt one is committed. */
-  #search: DeviceSearch | undefined;
+  #deviceSearch: DeviceSearch | undefined;
   readonly #flushFailures: FailureTracker;
   readonly #jobFailures: FailureTracker;
   /** Number of callers that wait for a full compaction. While there are any, jobs run without their normal delays. */
@@ -122,7 +122,7 @@ export class Compactor {
    * Set if a requested full compaction was refused for lack of disk space. It then runs as soon as there is space, up
    * to this sequence of the inbox.
    */
-  deferredUntil: number | undefined;
+  fullCompactionDueUntil: number | undefined;
   /** True once the records that were in the inbox when this leader started have been read. */
   hasReadInbox = false;
   /** Number of erasures that this leader has completed. */
@@ -138,7 +138,7 @@ export class Compactor {
     this.#yield = createSharedYield(parts.clock, sliceMs);
     this.#flushFailures = new FailureTracker(parts, 'compaction');
     this.#jobFailures = new FailureTracker(parts, 'merging and erasure');
-    this.#headroom = new HeadroomGuard(parts, async () => {
+    this.#diskSpace = new HeadroomGuard(parts, async () => {
       const { hasReplacedPages } = ledger;
       await ledger.trim(true);
       return hasReplacedPages;
@@ -175,14 +175,14 @@ export class Compactor {
     return this.#flushFailures.last !== undefined;
   }
 
-  /** True while records before `deferredUntil` are not yet in a table. */
+  /** True while records before `fullCompactionDueUntil` are not yet in a table. */
   get hasDeferredFlush(): boolean {
-    return this.#ledger.manifest.inboxNext < (this.deferredUntil ?? 0);
+    return this.#ledger.manifest.inboxNext < (this.fullCompactionDueUntil ?? 0);
   }
 
   /** True while the rebuilt device list is not yet in a table. */
   get hasUnstoredNames(): boolean {
-    return this.#search?.isDone === true;
+    return this.#deviceSearch?.isDone === true;
   }
 
   /** True while a flush or a job waits for disk space. */
@@ -192,7 +192,7 @@ export class Compactor {
 
   /** Number of flushes and jobs that have failed for lack of space. */
   get diskFullCount(): number {
-    return this.#flushFailures.shortages + this.#jobFailures.shortages;
+    return this.#flushFailures.diskFullCount + this.#jobFailures.diskFullCount;
   }
 
   get canFreeze(): boolean {
@@ -204,9 +204,9 @@ export class Compactor {
    * readings are flushed, or they would be missing from the hourly summaries, which are kept longer.
    */
   get isExpiryBlocked(): boolean {
-    const retainedDay = this.#retainedDay;
+    const retainedDay = this.#firstRetainedDay;
     if (retainedDay === undefined || retainedDay === this.#lastFlushRetainedDay) return false;
-    const { manifest, fresh } = this.view();
+    const { manifest, buffers: fresh } = this.view();
     return fresh.some((data) => data.hasReadings(manifest.goneBeforeDay, retainedDay));
   }
 
@@ -215,12 +215,12 @@ export class Compactor {
    * force for a grace period. That period is ignored while work waits for space on a replica's full disk.
    */
   get #retention(): HistoryRetention {
-    const isDiskShort = this.isOutOfSpace && this.#headroom.spareBytes <= 0;
-    // `findStoredKeeping` includes the grace period, whereas `#parts` has the configured values.
-    return (isDiskShort ? undefined : this.#parts.findStoredKeeping?.()) ?? this.#parts;
+    const isDiskShort = this.isOutOfSpace && this.#diskSpace.spareBytes <= 0;
+    // `findRetentionWithGrace` includes the grace period, whereas `#parts` has the configured values.
+    return (isDiskShort ? undefined : this.#parts.findRetentionWithGrace?.()) ?? this.#parts;
   }
 
-  get #retainedDay(): number | undefined {
+  get #firstRetainedDay(): number | undefined {
     return this.hasReadInbox ? firstRetainedDay(cautiousMs(this.#parts.clock), this.#retention.keepMs) : undefined;
   }
 
@@ -241,7 +241,7 @@ export class Compactor {
 
   /** The time ranges for which data is known to be missing. */
   get gaps(): readonly HistoryGap[] {
-    const { manifest, fresh } = this.view();
+    const { manifest, buffers: fresh } = this.view();
     const all = [manifest, ...fresh].flatMap(({ gaps }) => gaps);
     return joinGaps(this.hasUnstoredNames ? all.filter((gap) => !isGapOfNames(gap)) : all);
   }
@@ -271,20 +271,20 @@ export class Compactor {
 
   /** Starts or resumes rebuilding the device list, if it was lost. */
   searchDevices(): void {
-    if (this.#search === undefined && this.gaps.some(isGapOfNames)) {
+    if (this.#deviceSearch === undefined && this.gaps.some(isGapOfNames)) {
       const searchParts = {
         devices: this.devices,
-        end: this.#leaderEnded,
+        leaderEnded: this.#leaderEnded,
         view: () => this.view(),
         pause: () => this.#pause(),
       };
-      this.#search = new DeviceSearch({
+      this.#deviceSearch = new DeviceSearch({
         ...this.#parts,
         keepSummariesMs: this.#retention.keepSummariesMs,
         ...searchParts,
       });
     }
-    this.#search?.proceed();
+    this.#deviceSearch?.startOrResume();
   }
 
   reportLoss(gap: HistoryGap, reason: string): void {
@@ -295,7 +295,7 @@ export class Compactor {
   }
 
   raiseLoss(reason: string): void {
-    const { logger, concerns, streams } = this.#parts;
+    const { logger, health: concerns, streams } = this.#parts;
     logger.error('a history has lost data', { history: streams.history, why: reason });
     const remedy = 'Answers for that time have a note. Restore a backup, or import the readings again.';
     concerns.raise({ kind: 'lost', subject: `history ${streams.history}`, message: reason, remedy });
@@ -303,7 +303,7 @@ export class Compactor {
 
   /** Freezes the active buffer, which has the inbox up to `inboxPosition`, and starts to flush it. Requires `canFreeze`. */
   freeze(inboxPosition: InboxPosition): void {
-    this.#frozen = { data: this.#active, inboxPosition, keptDay: this.#retainedDay };
+    this.#frozen = { data: this.#active, inboxPosition, firstRetainedDay: this.#firstRetainedDay };
     this.#frozenBytes = undefined;
     this.#active = new FreshData();
     this.startDueWork();
@@ -339,23 +339,25 @@ export class Compactor {
       slackBytes: sizes.slackBytes,
       nowMs: cautiousMs(clock),
       presentMs: dueNowMs(clock),
-      isUrgent: this.fullCompactionWaiters > 0 || this.deferredUntil !== undefined,
+      isUrgent: this.fullCompactionWaiters > 0 || this.fullCompactionDueUntil !== undefined,
       isFlushing: this.#isFlushing,
-      spareBytes: this.isOutOfSpace ? this.#headroom.spareBytes : undefined,
+      spareBytes: this.isOutOfSpace ? this.#diskSpace.spareBytes : undefined,
     };
     for (;;) {
       const job = planJob({ ...state, manifest: this.#ledger.manifest, running: [...this.#jobs] });
       if (job === undefined) break;
       this.#jobs.add(job);
       void this.#run(
-        (work) => this.#runInHeadroom(job, work),
+        (work) => this.#runWithDiskSpace(job, work),
         this.#jobFailures,
         () => this.#jobs.delete(job),
       );
     }
     // With no job left, a failed one is no longer due, so clear its error.
     if (this.#jobs.size === 0) this.#jobFailures.clear();
-    if (this.#jobs.size === 0 && this.#frozen === undefined && !this.hasDeferredFlush) this.deferredUntil = undefined;
+    if (this.#jobs.size === 0 && this.#frozen === undefined && !this.hasDeferredFlush) {
+      this.fullCompactionDueUntil = undefined;
+    }
   }
 
   /**
@@ -367,20 +369,20 @@ export class Compactor {
     const work = this.#ledger.begin();
     try {
       await wait(() => !this.#isFlushing && this.#jobs.size === 0);
-      const { to, from, ...devices } = rewrite;
-      // A move between partitions runs this method twice: on the partition that loses the device, with `to` set, which
+      const { to: targetPartition, from: sourcePartition, ...devices } = rewrite;
+      // A move between partitions runs this method twice: on the partition that loses the device, with `targetPartition` set, which
       // then calls it on the partition that receives the device, with `from` set.
-      if (to !== undefined) {
+      if (targetPartition !== undefined) {
         // The target's partition copies the data. Nothing is flushed here meanwhile, so the commit removes exactly what
         // was copied.
         const { streams, partitionAt } = this.#parts;
         const origin = { index: must(streams.partition, 'a partition').index, rank: this.#ledger.manifest.rank };
-        await partitionAt(to).store.rewrite({ ...devices, from: origin }, cancel);
+        await partitionAt(targetPartition).store.rewrite({ ...devices, from: origin }, cancel);
         return await this.#commitRewrite(rewrite, [], work);
       }
       const view = new StoreView(this.#ledger.manifest, [], this.#pages);
       const parts = this.#jobParts({ view, keepMs: this.#retention.keepMs, nowMs: cautiousMs(this.#parts.clock) });
-      const sourceView = from && (await this.#openPartition(from));
+      const sourceView = sourcePartition && (await this.#openPartition(sourcePartition));
       // Throws if the move conflicts with the days whose raw readings have expired in one of the two partitions.
       if (sourceView !== undefined) checkGoneDays(parts, sourceView.manifest);
       const pause = (): Promise<void> =>
@@ -388,8 +390,8 @@ export class Compactor {
       const write = (overrides: Partial<JobParts>): Promise<readonly Table[]> =>
         new DeviceRewriter(rewrite, { ...parts, pause, ...overrides }, sourceView).write();
       // The first pass is a dry run, so a rejected rewrite leaves no pages behind.
-      const claim = await this.#headroom.claim(await measureWrites(write));
-      const tables = await write({ takeHeadroom: claim.take }).finally(() => claim.release());
+      const claim = await this.#diskSpace.claim(await measureWrites(write));
+      const tables = await write({ takeHeadroom: claim.consume }).finally(() => claim.release());
       await this.#commitRewrite(rewrite, tables, work, sourceView?.manifest);
     } catch (error) {
       const code = readField(error, 'code');
@@ -439,11 +441,11 @@ export class Compactor {
     const { inboxNext, recordedMs, rank } = this.#ledger.manifest;
     const parts = { ...this.#writerParts(), rank: rank + 1 };
     const lastDay = tables.reduce((max, { last }) => Math.max(max, last.day), noDay);
-    if (tables.length > 0) this.devices.note(target, lastDay);
+    if (tables.length > 0) this.devices.recordDay(target, lastDay);
     // Drop the source of a move from the device list, unless it belongs to another partition or has newer data in a
     // buffer.
     const removesSource =
-      source !== undefined && origin === undefined && !this.view().fresh.some((data) => data.has(source));
+      source !== undefined && origin === undefined && !this.view().buffers.some((data) => data.has(source));
     if (removesSource) this.devices.remove(source);
     try {
       const names = await flushNames(this.devices, noDay, parts);
@@ -453,7 +455,7 @@ export class Compactor {
       const change = { added: [...tables, ...names], replacesNames: true, gaps, flush };
       await this.#ledger.commit(work, { ...change, goneBeforeDay: origin?.goneBeforeDay ?? noDay });
     } catch (error) {
-      if (removesSource) this.devices.note(source, Math.max(lastDay, parts.today));
+      if (removesSource) this.devices.recordDay(source, Math.max(lastDay, parts.today));
       throw error;
     }
   }
@@ -463,7 +465,7 @@ export class Compactor {
    * crash no reader would find those losses again.
    */
   #listLosses(): readonly HistoryGap[] {
-    return this.view().fresh.flatMap(({ gaps }) => gaps.filter((gap) => gap.reason === 'lost' || isGapOfNames(gap)));
+    return this.view().buffers.flatMap(({ gaps }) => gaps.filter((gap) => gap.reason === 'lost' || isGapOfNames(gap)));
   }
 
   /**
@@ -506,9 +508,9 @@ export class Compactor {
 
   async #flush(work: Work): Promise<void> {
     if (this.#frozen === undefined) return;
-    const { data, inboxPosition, keptDay } = this.#frozen;
+    const { data, inboxPosition, firstRetainedDay: keptDay } = this.#frozen;
     const parts = { ...this.#writerParts(), rank: this.#ledger.manifest.rank + 1 };
-    await this.#checkHeadroom(data, parts);
+    await this.#checkSpaceForFlush(data, parts);
     const tables = await flushData(data, parts);
     const { revision } = this.devices;
     const restoresNames = this.hasUnstoredNames;
@@ -521,39 +523,42 @@ export class Compactor {
     await this.#ledger.commit(work, change, () => {
       this.#frozen = undefined;
       this.#storedDevicesRevision = revision;
-      if (restoresNames) this.#search = undefined;
+      if (restoresNames) this.#deviceSearch = undefined;
       this.#lastFlushRetainedDay = keptDay;
     });
     // Trim now, because a fast writer can fill a small inbox before the next tick.
     void this.trim(false);
   }
 
-  #checkHeadroom(data: FreshData, parts: FlushParts): Promise<void> {
+  #checkSpaceForFlush(data: FreshData, parts: FlushParts): Promise<void> {
     const measure = (): Promise<number> =>
       measureWrites((dryRunParts) => flushData(data, { ...parts, ...dryRunParts }));
-    return this.#headroom.checkFreeing(data.heapBytes, async () => (this.#frozenBytes ??= await measure()));
+    return this.#diskSpace.checkForSpaceFreeingWork(
+      data.heapBytes,
+      async () => (this.#frozenBytes ??= await measure()),
+    );
   }
 
   /** Runs a job once the disks have space for it. */
-  async #runInHeadroom(job: Job, work: Work): Promise<void> {
+  async #runWithDiskSpace(job: Job, work: Work): Promise<void> {
     // Capture the state for which the job was planned. Late readings and removals may arrive while it waits for space.
     const view = new StoreView(this.#ledger.manifest, [], this.#pages);
     const planned = { view, keepMs: this.#keepMs, nowMs: cautiousMs(this.#parts.clock) };
     const [first] = job.tables;
-    const estimatedBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
+    const estimatedBytes = findNeededBytes(job, this.#ledger.manifest, smallFileBytes);
     if (estimatedBytes === 0) return this.#runJob(job, work, planned);
-    // `isOutdated` is true for a day that is older than the retention of raw readings.
-    if (job.kind === 'settle' && isOutdated(job.tables, planned)) {
+    // `isPastRetention` is true for a day that is older than the retention of raw readings.
+    if (job.kind === 'settle' && isPastRetention(job.tables, planned)) {
       // Settling is the only way to delete newly flushed tables. If this job had to claim space like the others, a full
       // disk would block the very job that frees it, so it uses the check for work that frees space.
-      await this.#headroom.checkFreeing(estimatedBytes, () => this.#measureJob(job, planned));
+      await this.#diskSpace.checkForSpaceFreeingWork(estimatedBytes, () => this.#measureJob(job, planned));
       return this.#runJob(job, work, planned);
     }
-    const claim = await this.#headroom.claim(
+    const claim = await this.#diskSpace.claim(
       Math.max(estimatedBytes, (first && this.#retryClaimBytes.get(first)) ?? 0),
     );
     try {
-      await this.#runJob(job, work, { ...planned, takeHeadroom: claim.take });
+      await this.#runJob(job, work, { ...planned, takeHeadroom: claim.consume });
     } catch (error) {
       const wasTooLow = readField(error, 'code') === 'disk-full' && claim.takenBytes > estimatedBytes;
       if (wasTooLow && first !== undefined) this.#retryClaimBytes.set(first, 2 * claim.takenBytes);
@@ -579,7 +584,7 @@ export class Compactor {
     const onTooLate = (readings: number): void => metrics.tooLate.add(readings);
     const endFiles = (): Promise<ByShelf> => this.#ledger.endFiles();
     const shortensHours = !this.#parts.expectsOlderNode();
-    return { ...this.#writerParts(), ...planned, keepSummariesMs, onTooLate, endFiles, shortensHours };
+    return { ...this.#writerParts(), ...planned, keepSummariesMs, onTooLate, endFiles, mayUseShortForm: shortensHours };
   }
 
   async #runJob(job: Job, work: Work, plannedParts: Planned & Pick<JobParts, 'takeHeadroom'>): Promise<void> {

@@ -12,7 +12,7 @@ export interface SearchParts extends LeaderParts {
   readonly view: () => StoreView;
   /** Yields to the event loop. Throws if the leader has ended. */
   readonly pause: () => Promise<void>;
-  readonly end: CancelToken;
+  readonly leaderEnded: CancelToken;
 }
 
 /**
@@ -44,7 +44,7 @@ export class DeviceSearch {
     this.#parts = parts;
     this.#failures = new FailureTracker(parts, 'search for the devices');
     this.#day = firstRetainedDay(majorityMs(parts.clock), parts.keepSummariesMs);
-    parts.end.listen(() => this.#failures.clear());
+    parts.leaderEnded.listen(() => this.#failures.clear());
   }
 
   get isDone(): boolean {
@@ -52,12 +52,12 @@ export class DeviceSearch {
   }
 
   /** Starts the search, or resumes it after a failure. */
-  proceed(): void {
+  startOrResume(): void {
     if (!this.#isRunning && !this.isDone && this.#failures.mayTry) void this.#run();
   }
 
   async #run(): Promise<void> {
-    const { devices, end, logger, streams } = this.#parts;
+    const { devices, leaderEnded: end, logger, streams } = this.#parts;
     this.#isRunning = true;
     try {
       while (!this.isDone) {

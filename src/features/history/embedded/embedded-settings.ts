@@ -16,10 +16,10 @@ import { findStoredRetention } from '../stored-retention.js';
  * What an embedded history (one that is stored on the nodes) records, and for how long. Its inbox is the stream that
  * records events until they are compacted. The settings MUST be the same on all nodes.
  */
-export interface EmbeddedSettings extends Pick<LeaderParts, 'keepMs' | 'keepSummariesMs' | 'findStoredKeeping'> {
+export interface EmbeddedSettings extends Pick<LeaderParts, 'keepMs' | 'keepSummariesMs' | 'findRetentionWithGrace'> {
   readonly name: string;
   /** Converts a recorded event to the readings and timeline entries to store. */
-  readonly take: HistoryIntake['take'];
+  readonly eventToRows: HistoryIntake['eventToRows'];
   /** Topic patterns that the inbox records. */
   readonly topics: readonly string[];
   /** Size at which the inbox rejects records. */
@@ -44,11 +44,11 @@ export function toEmbeddedSettings(
     // `recordedMs` may come from a clock that was ahead, which would make valid events look too old. `cautiousMs` is
     // the current time, in a form that is safe for deleting data.
     const nowMs = Math.min(recordedMs, cautiousMs(host.parts.clock));
-    const field = kind === 'report' ? 'keepSummariesMs' : 'keepMs';
-    if (dayOf(timeMs) >= firstRetainedDay(nowMs, settings[field])) return false;
+    const retentionField = kind === 'report' ? 'keepSummariesMs' : 'keepMs';
+    if (dayOf(timeMs) >= firstRetainedDay(nowMs, settings[retentionField])) return false;
     // The event is older than the configured retention. If that was shortened recently, the previous one still applies
     // for a grace period, and `findStoredRetention` returns it.
-    return dayOf(timeMs) < firstRetainedDay(nowMs, findStoredRetention(host, definition)[field]);
+    return dayOf(timeMs) < firstRetainedDay(nowMs, findStoredRetention(host, definition)[retentionField]);
   });
   // The history of a tenant gets only a share of the heap.
   const heapBytes = tenant === undefined ? undefined : host.environment.readHeap?.().limitBytes;
@@ -57,9 +57,9 @@ export function toEmbeddedSettings(
     topics: historyTopics({ tenant, products }),
     keepMs,
     keepSummariesMs,
-    findStoredKeeping: () => findStoredRetention(host, definition),
+    findRetentionWithGrace: () => findStoredRetention(host, definition),
     inboxBytesMax,
     ...(heapBytes !== undefined && { sizes: findStoreSizes(heapBytes / tenantHistoriesMax) }),
-    take: intake.take.bind(intake),
+    eventToRows: intake.eventToRows.bind(intake),
   };
 }

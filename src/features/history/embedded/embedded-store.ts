@@ -42,8 +42,8 @@ export interface EmbeddedParts {
 
 /** One request in two forms: a direct call for a leader on this node, and an RPC for a leader on another node. */
 interface LeaderRequest<Item> {
-  readonly here: (leader: HistoryLeader) => AsyncIterable<Item>;
-  readonly there: (options: CallOptions) => AsyncIterable<Item>;
+  readonly local: (leader: HistoryLeader) => AsyncIterable<Item>;
+  readonly remote: (options: CallOptions) => AsyncIterable<Item>;
 }
 
 /** How long a request waits for a new leader, counted from its first failure. */
@@ -55,7 +55,7 @@ const credit = 2;
 const writeBytesMax = 128 * 1024;
 const concurrentWritesMax = 8;
 /** How long a write waits for the leader to accept its devices. */
-const expectTimeoutMs = 2000;
+const reserveTimeoutMs = 2000;
 
 /**
  * An embedded history (one that is stored on the nodes), or one partition of it, as seen from any node. New data is
@@ -104,8 +104,8 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly string[]> {
     return this.#request(cancel, {
-      here: (leader) => leader.listDevices(product, cancel, promised),
-      there: (options) => this.#parts.client.listDevices({ product, promised }, { ...options, credit }),
+      local: (leader) => leader.listDevices(product, cancel, promised),
+      remote: (options) => this.#parts.client.listDevices({ product, promised }, { ...options, credit }),
     });
   }
 
@@ -115,8 +115,8 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly DeviceSummaries[]> {
     return this.#request(cancel, {
-      here: (leader) => leader.query(cancel, promised, (reader) => reader.summarize(query)),
-      there: (options) => this.#parts.client.summarize({ ...query, promised }, { ...options, credit }),
+      local: (leader) => leader.query(cancel, promised, (reader) => reader.summarize(query)),
+      remote: (options) => this.#parts.client.summarize({ ...query, promised }, { ...options, credit }),
     });
   }
 
@@ -126,8 +126,8 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryPoint[]> {
     return this.#request(cancel, {
-      here: (leader) => leader.query(cancel, promised, (reader) => reader.readPoints(selection)),
-      there: (options) => this.#parts.client.readPoints({ ...selection, promised }, { ...options, credit }),
+      local: (leader) => leader.query(cancel, promised, (reader) => reader.readPoints(selection)),
+      remote: (options) => this.#parts.client.readPoints({ ...selection, promised }, { ...options, credit }),
     });
   }
 
@@ -137,13 +137,13 @@ export class EmbeddedStore implements HistoryStore {
     promised?: StoreCompleteness,
   ): AsyncIterable<readonly HistoryEntry[]> {
     return this.#request(cancel, {
-      here: (leader) => leader.query(cancel, promised, (reader) => reader.readEntries(query)),
-      there: (options) => this.#parts.client.readEntries({ ...query, promised }, { ...options, credit }),
+      local: (leader) => leader.query(cancel, promised, (reader) => reader.readEntries(query)),
+      remote: (options) => this.#parts.client.readEntries({ ...query, promised }, { ...options, credit }),
     });
   }
 
   async write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void> {
-    const refusal = await this.#expectDevices([...new Set(points.map(({ device }) => device))]);
+    const refusal = await this.#reserveDevices([...new Set(points.map(({ device }) => device))]);
     if (refusal !== undefined) throw new ClusterError('too-large', refusal);
     await this.#write(points, cancel).catch(this.#rethrowInboxError);
   }
@@ -152,8 +152,8 @@ export class EmbeddedStore implements HistoryStore {
     await this.#parts.streams.append('inbox', device, { topic: internalTopics.remove }).catch(this.#rethrowInboxError);
   }
 
-  removeRange({ device, ...without }: DeviceRange, cancel: CancelToken): Promise<void> {
-    return this.rewrite({ target: device, without }, cancel);
+  removeRange({ device, ...deletedRange }: DeviceRange, cancel: CancelToken): Promise<void> {
+    return this.rewrite({ target: device, without: deletedRange }, cancel);
   }
 
   move(source: string, target: string, cancel: CancelToken): Promise<void> {
@@ -182,12 +182,12 @@ export class EmbeddedStore implements HistoryStore {
    * resolves with an error message if there is none. It must happen before the write, because the leader cannot refuse
    * what the inbox has already acknowledged. If the leader is unreachable, the write goes ahead.
    */
-  async #expectDevices(names: readonly string[]): Promise<string | undefined> {
+  async #reserveDevices(names: readonly string[]): Promise<string | undefined> {
     const { self, supervisor, client, findLeader, streams, logger } = this.#parts;
     const node = findLeader();
     if (node === self) return supervisor.leader?.expectDevices(names);
     try {
-      return await client.expectDevices(names, { node, instanceId: streams.id, timeoutMs: expectTimeoutMs });
+      return await client.expectDevices(names, { node, instanceId: streams.id, timeoutMs: reserveTimeoutMs });
     } catch (error) {
       logger.debug('the devices of a write were not checked', { history: streams.history, error });
       return undefined;
@@ -227,8 +227,8 @@ export class EmbeddedStore implements HistoryStore {
     remote: (options: CallOptions) => Promise<Result>,
   ): Promise<Result> {
     const request = {
-      here: (leader: HistoryLeader) => toSingleItem(local(leader)),
-      there: (options: CallOptions) => toSingleItem(remote(options)),
+      local: (leader: HistoryLeader) => toSingleItem(local(leader)),
+      remote: (options: CallOptions) => toSingleItem(remote(options)),
     };
     for await (const result of this.#request(cancel, request)) return result;
     throw new ClusterError('internal', 'the leader of a history gave no response');
@@ -237,7 +237,7 @@ export class EmbeddedStore implements HistoryStore {
   /**
    * Sends a request to the current leader. Retries during a failover, unless part of the result has already arrived.
    */
-  async *#request<Item>(cancel: CancelToken, { here, there }: LeaderRequest<Item>): AsyncGenerator<Item, void> {
+  async *#request<Item>(cancel: CancelToken, { local, remote }: LeaderRequest<Item>): AsyncGenerator<Item, void> {
     const { self, supervisor, findLeader, clock, streams } = this.#parts;
     let untilMs: number | undefined;
     const abort = new AbortController();
@@ -253,7 +253,7 @@ export class EmbeddedStore implements HistoryStore {
             timeoutMs: Infinity,
             [retriedByCaller]: isRetryable,
           };
-          for await (const item of node === self ? here(await supervisor.find()) : there(options)) {
+          for await (const item of node === self ? local(await supervisor.find()) : remote(options)) {
             hasYielded = true;
             yield item;
           }

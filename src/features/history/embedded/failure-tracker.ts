@@ -1,13 +1,13 @@
 import { errorText, readField } from '../../../base/errors.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
-import { historyParts } from './history-streams.js';
+import { historyStreamKinds } from './history-streams.js';
 import type { LeaderParts } from './leader-parts.js';
 
 const backoff = { backoffMs: 500, backoffMaxMs: 60_000 };
 /**
  * Backoff for lack of space. It is short, because such work is refused before it writes, so an attempt costs little.
  */
-const headroomBackoff = { ...backoff, backoffMaxMs: 4000 };
+const diskFullBackoff = { ...backoff, backoffMaxMs: 4000 };
 /** Maximum retry delay while a caller waits for the work. */
 const hurriedPauseMs = 4000;
 /**
@@ -24,7 +24,7 @@ export class FailureTracker {
   readonly #parts: LeaderParts;
   readonly #workName: string;
   /** Total number of failures for lack of space. Never reset. */
-  shortages = 0;
+  diskFullCount = 0;
   #count = 0;
   #failedAtMs = -Infinity;
   #retryAtMs = -Infinity;
@@ -61,13 +61,13 @@ export class FailureTracker {
   }
 
   add(error: unknown): void {
-    const { clock, logger, concerns, metrics, streams } = this.#parts;
+    const { clock, logger, health: concerns, metrics, streams } = this.#parts;
     metrics.failures.add(1);
     this.#lastError = error;
     this.#placement = this.#describePlacement();
     this.#failedAtMs = clock.now();
-    this.#retryAtMs = this.#failedAtMs + retryDelayMs(this.isOutOfSpace ? headroomBackoff : backoff, this.#count);
-    if (this.isOutOfSpace) this.shortages += 1;
+    this.#retryAtMs = this.#failedAtMs + retryDelayMs(this.isOutOfSpace ? diskFullBackoff : backoff, this.#count);
+    if (this.isOutOfSpace) this.diskFullCount += 1;
     this.#count += 1;
     if (this.#count < failuresBeforeWarning) return;
     if (this.#count === failuresBeforeWarning) {
@@ -89,7 +89,7 @@ export class FailureTracker {
 
   #describePlacement(): string {
     const { streams } = this.#parts;
-    const locations = historyParts.map((part) => streams.streams.parts.directory.find(streams.nameOf(part)));
+    const locations = historyStreamKinds.map((part) => streams.streams.parts.directory.find(streams.nameOf(part)));
     // `home` is the leader of a stream, and `copies` are its followers.
     return JSON.stringify(locations.map((place) => (place?.present === true ? [place.home, place.copies] : [])));
   }

@@ -2,7 +2,7 @@ import { ColumnsBuilder } from '../blocks/columns.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import { dayOf, type HistoryGap, joinGaps } from './machine/manifest.js';
 import { weighEntry } from './shapes.js';
-import { inboxPerFreshByte } from './store-sizes.js';
+import { inboxBytesPerBufferByte } from './store-sizes.js';
 
 /** The unflushed data of one day. */
 export interface FreshDay {
@@ -124,7 +124,7 @@ export class FreshData {
   /** Whether the buffer must be flushed before it takes more records. */
   isFull(heapBytesMax: number): boolean {
     if (this.#heapBytes >= heapBytesMax || this.#hasLargeBlock) return true;
-    if (this.#inboxBytes >= inboxPerFreshByte * heapBytesMax) return true;
+    if (this.#inboxBytes >= inboxBytesPerBufferByte * heapBytesMax) return true;
     if (this.#entries >= entriesMax || this.removed.size >= removalsMax) return true;
     return this.#readings >= Math.max(flushReadingsMin, readingsPerBlock * this.#blocks);
   }

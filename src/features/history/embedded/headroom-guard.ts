@@ -3,12 +3,12 @@ import { Pending } from '../../../base/pending.js';
 import { createSerializer } from '../../../base/time/serializer.js';
 import { sleep } from '../../../base/time/waiting.js';
 import type { LeaderParts } from './leader-parts.js';
-import { describeShortage, findFullestDisk, type Reserve, type FullestDisk } from './machine/disk-headroom.js';
+import { describeShortage, findFullestDisk, type FillLevel, type FullestDisk } from './machine/disk-headroom.js';
 
 /** Disk space reserved for one job. */
 export interface HeadroomClaim {
   /** Call before each write. Rejects with `disk-full` if others have used the space since the job began. */
-  readonly take: (bytes: number) => Promise<void>;
+  readonly consume: (bytes: number) => Promise<void>;
   readonly takenBytes: number;
   release(): void;
 }
@@ -32,7 +32,7 @@ const deletionWaitsMs = [50, 250, 700];
  * - `full`: recording stops. Work that frees more than it writes may go up to this level.
  */
 export class HeadroomGuard {
-  readonly #parts: Pick<LeaderParts, 'clock' | 'readHeadrooms'>;
+  readonly #parts: Pick<LeaderParts, 'clock' | 'readFreeSpace'>;
   readonly #trim: () => Promise<boolean>;
   readonly #serialize = createSerializer();
   /** The open claims: the bytes that each job will still write, and a promise for its end. */
@@ -44,7 +44,7 @@ export class HeadroomGuard {
    * `trim` releases all data that compaction has made obsolete, without the normal delay. It resolves with true if
    * there may have been any.
    */
-  constructor(parts: Pick<LeaderParts, 'clock' | 'readHeadrooms'>, trim: () => Promise<boolean>) {
+  constructor(parts: Pick<LeaderParts, 'clock' | 'readFreeSpace'>, trim: () => Promise<boolean>) {
     this.#parts = parts;
     this.#trim = trim;
   }
@@ -68,7 +68,7 @@ export class HeadroomGuard {
    * retention. Such work may use all the space that recording could. `measure` is only called if the upper bound
    * `bytesMax` does not fit.
    */
-  async checkFreeing(bytesMax: number, measure: () => Promise<number>): Promise<void> {
+  async checkForSpaceFreeingWork(bytesMax: number, measure: () => Promise<number>): Promise<void> {
     if ((await this.#checkDisks('full')).spareBytes < bytesMax) await this.#require(await measure(), 'full');
   }
 
@@ -78,7 +78,7 @@ export class HeadroomGuard {
     let bytesUntilCheck = Math.min(checkIntervalBytes, spareBytes / 8);
     const claim = {
       takenBytes: 0,
-      take: async (writeBytes: number): Promise<void> => {
+      consume: async (writeBytes: number): Promise<void> => {
         claim.takenBytes += writeBytes;
         reservation.leftBytes = Math.max(0, reservation.leftBytes - writeBytes);
         bytesUntilCheck -= writeBytes;
@@ -97,22 +97,22 @@ export class HeadroomGuard {
    * Resolves with the spare bytes if there are at least `bytes`, after a trim if necessary. Rejects with `disk-full`
    * otherwise.
    */
-  async #require(bytes: number, reserve: Reserve): Promise<number> {
-    let tightest = await this.#checkDisks(reserve);
-    const waitsMs = tightest.spareBytes < bytes && (await this.#trim()) ? deletionWaitsMs : [];
+  async #require(bytes: number, fillLevel: FillLevel): Promise<number> {
+    let fullest = await this.#checkDisks(fillLevel);
+    const waitsMs = fullest.spareBytes < bytes && (await this.#trim()) ? deletionWaitsMs : [];
     for (const waitMs of waitsMs) {
-      if (tightest.spareBytes >= bytes) break;
+      if (fullest.spareBytes >= bytes) break;
       await sleep(this.#parts.clock, waitMs);
-      tightest = await this.#checkDisks(reserve);
+      fullest = await this.#checkDisks(fillLevel);
     }
-    if (tightest.spareBytes >= bytes) return tightest.spareBytes;
-    throw new ClusterError('disk-full', describeShortage(tightest, bytes), { details: { neededBytes: bytes } });
+    if (fullest.spareBytes >= bytes) return fullest.spareBytes;
+    throw new ClusterError('disk-full', describeShortage(fullest, bytes), { details: { neededBytes: bytes } });
   }
 
   /** Returns the disk with the least spare space below the given fill level, and updates `spareBytes`. */
-  async #checkDisks(reserve: Reserve): Promise<FullestDisk> {
-    const headrooms = await this.#parts.readHeadrooms();
+  async #checkDisks(fillLevel: FillLevel): Promise<FullestDisk> {
+    const headrooms = await this.#parts.readFreeSpace();
     this.spareBytes = findFullestDisk(headrooms, 'short').spareBytes;
-    return findFullestDisk(headrooms, reserve);
+    return findFullestDisk(headrooms, fillLevel);
   }
 }

@@ -10,7 +10,7 @@ import { majorityMs } from '../../../base/time/cautious-time.js';
 import type { StoreCompleteness } from '../history-store.js';
 import { compactTimeoutMs } from '../wires.js';
 import { Compactor } from './compactor.js';
-import { InboxFollower } from './inbox-follower.js';
+import { InboxReader } from './inbox-follower.js';
 import type { LeaderParts } from './leader-parts.js';
 import { Ledger } from './ledger.js';
 import { gapsToNotes, goneDaysToNotes, unsettledNote } from './machine/gap-notes.js';
@@ -51,7 +51,7 @@ export function isLessComplete(error: unknown): boolean {
  * compacts the data, and serves queries and corrections. `LeaderSupervisor` creates it with `load`, and calls `run`.
  *
  * It runs until it is stopped, another leader commits, or one of its streams is removed. An ended leader is never
- * reused. Meanwhile `InboxFollower` feeds the `Compactor`, and a periodic tick starts the work that is due: *flushes*
+ * reused. Meanwhile `InboxReader` feeds the `Compactor`, and a periodic tick starts the work that is due: *flushes*
  * write buffered data to disk, *jobs* compact it, and *trims* delete what they have replaced.
  *
  * A query has two phases. `catchUp` waits for the inbox, and promises how complete the result will be. `query` then
@@ -67,7 +67,7 @@ export class HistoryLeader {
   readonly #id: string;
   readonly #end = new CancelSource();
   readonly #compactor: Compactor;
-  readonly #follower: InboxFollower;
+  readonly #inboxReader: InboxReader;
   readonly #yield: () => Promise<void>;
   readonly #serialize = createSerializer();
   /**
@@ -83,7 +83,7 @@ export class HistoryLeader {
    * End of the inbox when the device list last expired its reservations (see `expectDevices`). The next expiry waits
    * until the inbox has been read up to here, so that no reservation is dropped while its write is still unread.
    */
-  #inboxEndAtLastAging = 0;
+  #inboxEndAtLastExpiry = 0;
 
   private constructor(parts: LeaderParts, ledger: Ledger, inboxEndAtStart: number) {
     this.#parts = parts;
@@ -91,14 +91,14 @@ export class HistoryLeader {
     this.#inboxEndAtStart = inboxEndAtStart;
     this.#yield = createSharedYield(parts.clock, sliceMs);
     this.#compactor = new Compactor(parts, ledger, this.#end, (error) => this.#end.cancel(error));
-    this.#follower = new InboxFollower(parts, ledger, this.#compactor, this.#end);
+    this.#inboxReader = new InboxReader(parts, ledger, this.#compactor, this.#end);
   }
 
   /** Loads the last commit. The leader does no work until `run` is called. */
   static async load(parts: LeaderParts): Promise<HistoryLeader> {
     await parts.streams.defineMissing();
     const ledger = await Ledger.load(parts.streams, parts.clock);
-    const leader = new HistoryLeader(parts, ledger, (await parts.streams.ends('inbox')).next);
+    const leader = new HistoryLeader(parts, ledger, (await parts.streams.readBounds('inbox')).next);
     await leader.#compactor.loadDevices();
     if (!ledger.isStored) leader.#compactor.raiseLoss('its streams lack records that its last commit names');
     return leader;
@@ -106,7 +106,7 @@ export class HistoryLeader {
 
   /** Sequence number of the next inbox record to read. */
   get position(): number {
-    return this.#follower.position;
+    return this.#inboxReader.position;
   }
 
   /** Runs the leader, and resolves with the reason when it has ended. */
@@ -115,7 +115,7 @@ export class HistoryLeader {
     const unlisten = stop.listen((reason) => this.#end.cancel(reason));
     const stopTicks = onGrid(clock, tickMs, () => this.#tick());
     this.#compactor.startDueWork();
-    await this.#follower.run().catch((error: unknown) => this.#end.cancel(error));
+    await this.#inboxReader.run().catch((error: unknown) => this.#end.cancel(error));
     stopTicks();
     unlisten();
     for (const gauge of [metrics.storedBytes, metrics.freshBytes, metrics.behind]) gauge.set(0);
@@ -132,32 +132,32 @@ export class HistoryLeader {
   ): Promise<StoreCompleteness> {
     const nowMs = majorityMs(this.#parts.clock);
     // `failingSinceMs` is set while the inbox cannot record.
-    const { next, failingSinceMs } = await this.#parts.streams.checkedEnds('inbox');
+    const { next, failingSinceMs } = await this.#parts.streams.readVerifiedBounds('inbox');
     // The end of the inbox can move back, because a log discards records that it could not write.
     this.#inboxEndAtStart = Math.min(this.#inboxEndAtStart, next);
     const isComplete = await this.#wait(
       catchUpMs,
-      () => this.#follower.position >= next,
-      this.#follower.advances,
+      () => this.#inboxReader.position >= next,
+      this.#inboxReader.advances,
       cancel,
     );
-    const lagNote = `the history has not read the last ${next - this.#follower.position} records of its inbox yet`;
-    const recordedUntilMs = failingSinceMs === undefined ? nowMs : this.#follower.findGapStart(failingSinceMs);
+    const lagNote = `the history has not read the last ${next - this.#inboxReader.position} records of its inbox yet`;
+    const recordedUntilMs = failingSinceMs === undefined ? nowMs : this.#inboxReader.findGapStart(failingSinceMs);
     const ongoingGap = {
       fromMs: recordedUntilMs,
       toMs: this.#parts.clock.wallMs() + 1,
       reason: 'not-recorded',
     } as const;
-    const pastGaps = truncateGaps(this.#compactor.gaps, this.#follower.recordedMs);
+    const pastGaps = truncateGaps(this.#compactor.gaps, this.#inboxReader.recordedMs);
     const gaps = failingSinceMs === undefined ? pastGaps : joinGaps([...pastGaps, ongoingGap]);
     // The raw readings of the days before `goneBeforeDay` have been deleted.
     const { goneBeforeDay } = this.#compactor.view().manifest;
     const notes = gapsToNotes(gaps, range).concat(
       goneDaysToNotes({ firstKeptDay: firstRetainedDay(nowMs, this.#parts.keepMs), goneBeforeDay }, range),
-      this.#hasUnsettled(range) ? unsettledNote : [],
+      this.#hasUnsummarizedLateReadings(range) ? unsettledNote : [],
       isComplete ? [] : lagNote,
     );
-    const completeUntilMs = Math.min(nowMs, recordedUntilMs, isComplete ? nowMs : this.#follower.recordedMs);
+    const completeUntilMs = Math.min(nowMs, recordedUntilMs, isComplete ? nowMs : this.#inboxReader.recordedMs);
     // `origin` records which leader made this promise, and how many losses it knew of. `#verifyCompleteness` compares
     // both later.
     const origin = { keeper: this.#id, losses: this.#compactor.losses, fromMs: range.fromMs, toMs: range.toMs };
@@ -184,8 +184,8 @@ export class HistoryLeader {
   /** Reserves space in the device list before a write. Returns the reason if there is not enough. */
   expectDevices(names: readonly string[]): string | undefined {
     const { sizes, streams } = this.#parts;
-    if (this.#compactor.devices.expect(names, sizes.namesBytes)) return undefined;
-    const reason = `their names may take ${Math.round(sizes.namesBytes)} bytes of memory on node ${streams.streams.parts.self}`;
+    if (this.#compactor.devices.reserve(names, sizes.deviceListBytes)) return undefined;
+    const reason = `their names may take ${Math.round(sizes.deviceListBytes)} bytes of memory on node ${streams.streams.parts.self}`;
     return `history ${streams.history} cannot record further devices: ${reason}. Remove the history of some, or give the node a larger heap`;
   }
 
@@ -201,8 +201,8 @@ export class HistoryLeader {
     }
     this.#queries += 1;
     try {
-      const isReady = (): boolean => this.#follower.position >= this.#inboxEndAtStart || this.#compactor.cannotFlush;
-      if (!(await this.#wait(catchUpMs, isReady, this.#follower.advances, cancel))) {
+      const isReady = (): boolean => this.#inboxReader.position >= this.#inboxEndAtStart || this.#compactor.cannotFlush;
+      if (!(await this.#wait(catchUpMs, isReady, this.#inboxReader.advances, cancel))) {
         throw new ClusterError('unavailable', `history ${streams.history} still reads its inbox after a start`);
       }
       let confirmed = await this.#verifyCompleteness(promised, cancel);
@@ -239,7 +239,7 @@ export class HistoryLeader {
    * changing anything, if there is not enough space.
    */
   async rewrite(rewrite: Rewrite, cancel: CancelToken): Promise<void> {
-    const [compactor, follower] = [this.#compactor, this.#follower];
+    const [compactor, inboxReader] = [this.#compactor, this.#inboxReader];
     const { clock, streams } = this.#parts;
     const untilMs = clock.now() + compactTimeoutMs;
     const wait = async (isDone: () => boolean, changes = compactor.changes): Promise<void> => {
@@ -249,7 +249,7 @@ export class HistoryLeader {
         throw new ClusterError('deadline-exceeded', `history ${streams.history} is too busy, and has changed nothing`);
       }
     };
-    const { next } = await streams.checkedEnds('inbox');
+    const { next } = await streams.readVerifiedBounds('inbox');
     // `from` is set if a device moves in from another partition, and `to` if it moves out. A move out waits for the
     // other partition while it blocks this one's corrections. Two partitions that move devices to each other would
     // therefore deadlock, so refuse a move in while a move out is running.
@@ -262,28 +262,28 @@ export class HistoryLeader {
     const movesOut = rewrite.to === undefined ? 0 : 1;
     this.#movesOut += movesOut;
     await this.#serialize(async () => {
-      await wait(() => follower.position >= next, follower.advances);
-      // Flush everything that was read. `freeze` does nothing if another flush has started since the wait ended, but
+      await wait(() => inboxReader.position >= next, inboxReader.advances);
+      // Flush everything that was read. `startFlush` does nothing if another flush has started since the wait ended, but
       // that flush then includes the same records.
       await wait(() => compactor.canFreeze);
-      follower.freeze();
+      inboxReader.startFlush();
       await wait(() => compactor.view().manifest.inboxNext >= next);
       await compactor.rewrite(rewrite, wait, cancel);
     }).finally(() => (this.#movesOut -= movesOut));
   }
 
   async #compactOnce(cancel: CancelToken): Promise<void> {
-    const [compactor, follower] = [this.#compactor, this.#follower];
+    const [compactor, follower] = [this.#compactor, this.#inboxReader];
     const { clock, streams } = this.#parts;
-    const { next } = await streams.checkedEnds('inbox');
+    const { next } = await streams.readVerifiedBounds('inbox');
     const tries = streams.findReplicas().length > 1 ? diskFullAttempts.withCopies : diskFullAttempts.alone;
     const wait = async (isDone: () => boolean, changes: Listeners<void>): Promise<void> => {
-      const [untilMs, shortagesMax] = [clock.now() + compactTimeoutMs, compactor.diskFullCount + tries];
+      const [untilMs, diskFullCountMax] = [clock.now() + compactTimeoutMs, compactor.diskFullCount + tries];
       while (!(await this.#wait(pollIntervalMs, isDone, changes, cancel))) {
         const reason =
           compactor.lastError === undefined ? 'it is still at work' : withoutCode(errorText(compactor.lastError));
-        if (compactor.isOutOfSpace && compactor.diskFullCount >= shortagesMax) {
-          compactor.deferredUntil = next;
+        if (compactor.isOutOfSpace && compactor.diskFullCount >= diskFullCountMax) {
+          compactor.fullCompactionDueUntil = next;
           const text = `history ${streams.history} is not compacted: ${reason}. It resumes automatically when there is free space`;
           throw new ClusterError('disk-full', text);
         }
@@ -298,7 +298,7 @@ export class HistoryLeader {
     await wait(() => compactor.canFreeze, compactor.changes);
     compactor.fullCompactionWaiters += 1;
     try {
-      if (!compactor.active.isEmpty) follower.freeze();
+      if (!compactor.active.isEmpty) follower.startFlush();
       compactor.startDueWork();
       await wait(() => compactor.isIdle, compactor.changes);
       await compactor.trim(true);
@@ -335,7 +335,7 @@ export class HistoryLeader {
    * Whether the range has late readings that are not yet merged into the summaries of days whose raw readings were
    * deleted.
    */
-  #hasUnsettled({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): boolean {
+  #hasUnsummarizedLateReadings({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): boolean {
     const firstDay = firstRetainedDay(majorityMs(this.#parts.clock), this.#parts.keepSummariesMs);
     return this.#compactor.view().hasLateReadingsOnGoneDays(Math.max(firstDay, dayOf(fromMs)), dayOf(toMs - 1));
   }
@@ -347,22 +347,23 @@ export class HistoryLeader {
     if (missing !== undefined) {
       return this.#end.cancel(new ClusterError('not-found', `stream ${streams.nameOf(missing)} was removed`));
     }
-    compactor.hasReadInbox ||= this.#follower.position >= this.#inboxEndAtStart;
-    const isDeferredFlushDue = compactor.hasDeferredFlush && this.#follower.position >= (compactor.deferredUntil ?? 0);
+    compactor.hasReadInbox ||= this.#inboxReader.position >= this.#inboxEndAtStart;
+    const isDeferredFlushDue =
+      compactor.hasDeferredFlush && this.#inboxReader.position >= (compactor.fullCompactionDueUntil ?? 0);
     // Also flush if a rebuilt device list is not stored yet, or if the expiry of old days waits for their late
     // readings.
     const isDue = isDeferredFlushDue || compactor.hasUnstoredNames || compactor.isExpiryBlocked;
-    if (isDue || compactor.active.isFlushDue(clock.now())) this.#follower.freeze();
+    if (isDue || compactor.active.isFlushDue(clock.now())) this.#inboxReader.startFlush();
     compactor.startDueWork();
     compactor.searchDevices();
     void compactor.trim(false);
-    const { manifest, fresh } = compactor.view();
+    const { manifest, buffers: fresh } = compactor.view();
     metrics.storedBytes.set(sumBytes(manifest.tables));
     metrics.freshBytes.set(fresh.reduce((sum, { heapBytes }) => sum + heapBytes, 0));
     const end = streams.streams.local?.findLog(streams.nameOf('inbox'))?.end ?? 0;
-    metrics.behind.set(Math.max(0, end - this.#follower.position));
-    if (this.#follower.position < Math.min(this.#inboxEndAtLastAging, end)) return;
-    this.#inboxEndAtLastAging = end;
+    metrics.behind.set(Math.max(0, end - this.#inboxReader.position));
+    if (this.#inboxReader.position < Math.min(this.#inboxEndAtLastExpiry, end)) return;
+    this.#inboxEndAtLastExpiry = end;
     compactor.devices.expireReservations();
   }
 

@@ -3,7 +3,7 @@ import type { Unlisten } from '../../../base/listeners.js';
 import { partitionName } from '../../../base/partition.js';
 import { findTenant } from '../../../base/tenant-names.js';
 import type { EventStream, StreamSettings, StreamSource } from '../../../state/streams/api.js';
-import { cleanedFileBytes, type NodeStreams } from '../../../state/streams/api/engine.js';
+import { smallFileBytes, type NodeStreams } from '../../../state/streams/api/engine.js';
 import { shelves, type StreamEnds } from './machine/manifest.js';
 import { deviceKey, type HistoryPartition } from './partitions.js';
 
@@ -13,9 +13,9 @@ import { deviceKey, type HistoryPartition } from './partitions.js';
  * - `commits` has the successive lists of all tables.
  * - `young`, `days` and `hours` (the `shelves`) store the tables: newly flushed data, past days, and hourly summaries.
  */
-export const historyParts = ['inbox', 'commits', ...shelves] as const;
+export const historyStreamKinds = ['inbox', 'commits', ...shelves] as const;
 
-export type HistoryPart = (typeof historyParts)[number];
+export type HistoryStreamKind = (typeof historyStreamKinds)[number];
 
 /** Topics of the records that the history writes itself, as opposed to events from the bus. */
 export const internalTopics = {
@@ -31,11 +31,11 @@ export const internalTopics = {
  * the earlier records deletable, because a stream deletes only whole files, and never its last one.
  */
 export function createFiller(): Uint8Array {
-  return new Uint8Array(cleanedFileBytes);
+  return new Uint8Array(smallFileBytes);
 }
 
 /** The bounds of a stream. `failingSinceMs` is set while the stream is missing events and cannot store the gap. */
-export type PartState = StreamEnds & { readonly failingSinceMs?: number };
+export type StreamBounds = StreamEnds & { readonly failingSinceMs?: number };
 
 /** Stored name of the leader's consumer on each stream. Its position determines what may be deleted. */
 const consumer = '$keeper';
@@ -69,11 +69,11 @@ export class HistoryStreams {
    * Returns the name of a stream. For a partition, all but the inbox include the number of partitions, so that it is
    * still known if the inbox is removed.
    */
-  nameOf(part: HistoryPart): string {
-    const whole = `history.${this.#name}.${part}`;
+  nameOf(kind: HistoryStreamKind): string {
+    const whole = `history.${this.#name}.${kind}`;
     if (this.partition === undefined) return whole;
     const { index, count } = this.partition;
-    return part === 'inbox' ? partitionName(whole, index) : `${whole}.${index}-of-${count}`;
+    return kind === 'inbox' ? partitionName(whole, index) : `${whole}.${index}-of-${count}`;
   }
 
   /** Name of the inbox as a whole. The inboxes of all partitions share one definition under this name. */
@@ -89,7 +89,7 @@ export class HistoryStreams {
     const parts =
       this.partition === undefined || this.streams.local === undefined
         ? []
-        : historyParts.filter((part) => part !== 'inbox');
+        : historyStreamKinds.filter((part) => part !== 'inbox');
     const disposers = parts.map((part) => this.streams.parts.directory.preferAsLeader(this.nameOf(part)));
     return () => {
       for (const end of disposers) end();
@@ -130,17 +130,17 @@ export class HistoryStreams {
   }
 
   #joinInbox(): Promise<boolean> {
-    return this.streams.join(this.#wholeInbox, this.#inboxSettings, this.partition && deviceKey.keyAfter);
+    return this.streams.defineIfAbsent(this.#wholeInbox, this.#inboxSettings, this.partition && deviceKey.keyAfter);
   }
 
   /** Returns the streams that do not exist yet or were removed. */
-  findMissing(): readonly HistoryPart[] {
-    return historyParts.filter((part) => this.streams.definitionOf(this.nameOf(part)) === undefined);
+  findMissing(): readonly HistoryStreamKind[] {
+    return historyStreamKinds.filter((part) => this.streams.definitionOf(this.nameOf(part)) === undefined);
   }
 
   /** Returns the nodes that have a replica of any of the streams. */
   findReplicas(): readonly string[] {
-    const locations = historyParts.flatMap((part) => this.streams.parts.directory.find(this.nameOf(part)) ?? []);
+    const locations = historyStreamKinds.flatMap((part) => this.streams.parts.directory.find(this.nameOf(part)) ?? []);
     return [...new Set(locations.flatMap(({ home: leader, copies = [] }) => copies.concat(leader)))];
   }
 
@@ -149,11 +149,11 @@ export class HistoryStreams {
     for (const part of this.findMissing()) {
       if (part === 'inbox') await this.#joinInbox();
       else if (this.#awaitsOtherNode()) throw new ClusterError('unavailable', 'the leader of its inbox still starts');
-      else await this.streams.join(this.nameOf(part), baseSettings);
+      else await this.streams.defineIfAbsent(this.nameOf(part), baseSettings);
     }
     // Register the consumer by acknowledging nothing. On an edge, a stream without a consumer would delete every record
     // that the hub does not need.
-    for (const part of historyParts) {
+    for (const part of historyStreamKinds) {
       const name = this.nameOf(part);
       const { consumers = [] } = await this.streams.hostOf(name).sourceInfo(name);
       if (!consumers.some((one) => one.name === consumer)) await this.trim(part, 1);
@@ -166,26 +166,26 @@ export class HistoryStreams {
    */
   #awaitsOtherNode(): boolean {
     const { directory, self, clock } = this.streams.parts;
-    const { home = self, createdMs = 0 } = directory.find(this.nameOf('inbox')) ?? {};
-    return this.partition !== undefined && home !== self && Math.abs(clock.wallMs() - createdMs) < startGraceMs;
+    const { home: inboxLeader = self, createdMs = 0 } = directory.find(this.nameOf('inbox')) ?? {};
+    return this.partition !== undefined && inboxLeader !== self && Math.abs(clock.wallMs() - createdMs) < startGraceMs;
   }
 
-  async append(part: HistoryPart, value: unknown, options: { topic: string; expect?: number }): Promise<number> {
-    return (await (await this.open(part)).append(value, options)).sequence;
+  async append(kind: HistoryStreamKind, value: unknown, options: { topic: string; expect?: number }): Promise<number> {
+    return (await (await this.open(kind)).append(value, options)).sequence;
   }
 
   /**
    * Forces the stream to start a new file. Resolves with the sequence number of a record that shares no file with the
    * existing ones.
    */
-  async endFile(part: Exclude<HistoryPart, 'commits'>): Promise<number> {
+  async endFile(kind: Exclude<HistoryStreamKind, 'commits'>): Promise<number> {
     const options = { topic: internalTopics.filler };
-    await this.append(part, createFiller(), options);
-    return this.append(part, new Uint8Array(0), options);
+    await this.append(kind, createFiller(), options);
+    return this.append(kind, new Uint8Array(0), options);
   }
 
-  open(part: HistoryPart): Promise<EventStream> {
-    return this.streams.open(this.nameOf(part));
+  open(kind: HistoryStreamKind): Promise<EventStream> {
+    return this.streams.open(this.nameOf(kind));
   }
 
   get isAtEdge(): boolean {
@@ -198,28 +198,28 @@ export class HistoryStreams {
   }
 
   /** Returns the log id of a stream, its first sequence and its next one. */
-  async ends(part: HistoryPart): Promise<PartState> {
-    const name = this.nameOf(part);
+  async readBounds(kind: HistoryStreamKind): Promise<StreamBounds> {
+    const name = this.nameOf(kind);
     const { id, first, next, failingSinceMs } = await this.streams.hostOf(name).sourceInfo(name);
     if (first === undefined || next === undefined) throw new ClusterError('unavailable', `stream ${name} is offline`);
     return { id, first, next, ...(failingSinceMs !== undefined && { failingSinceMs }) };
   }
 
   /**
-   * Like `ends`, but never returns stale bounds from a stream leader that was replaced without noticing. It first reads
+   * Like `readBounds`, but never returns stale bounds from a stream leader that was replaced without noticing. It first reads
    * from the stream, which fails on such a leader.
    */
-  async checkedEnds(part: HistoryPart): Promise<PartState> {
-    const stream = this.nameOf(part);
+  async readVerifiedBounds(kind: HistoryStreamKind): Promise<StreamBounds> {
+    const stream = this.nameOf(kind);
     const request = { stream, from: { kind: 'new' }, patterns: undefined, untilNow: true } as const;
     const source = await this.streams.hostOf(stream).read(request);
     await source.next().finally(() => source.close());
-    return this.ends(part);
+    return this.readBounds(kind);
   }
 
   /** Lets the stream delete its records before sequence number `before`. */
-  async trim(part: HistoryPart, before: number): Promise<void> {
-    const stream = this.nameOf(part);
+  async trim(kind: HistoryStreamKind, before: number): Promise<void> {
+    const stream = this.nameOf(kind);
     await this.streams.hostOf(stream).acknowledge({ stream, consumer, settings: {} }, Math.max(0, before - 1));
   }
 }

@@ -8,7 +8,7 @@ import type { StreamEvent, StreamGap } from '../../../state/streams/api.js';
 import { batchesToSlices, EventReader, findHeldGaps } from '../../../state/streams/api/engine.js';
 import type { HistoryPoint } from '../api.js';
 import type { EventRows } from '../intake/history-intake.js';
-import { OwnTimes } from '../intake/own-times.js';
+import { TimestampAssigner } from '../intake/own-times.js';
 import { isPoint } from '../intake/written-points.js';
 import type { Compactor } from './compactor.js';
 import { internalTopics } from './history-streams.js';
@@ -28,16 +28,16 @@ const flushWaitMs = 10_000;
  * When the buffer is full, it is frozen and flushed to disk. If the previous flush is still running, reading pauses,
  * and the inbox grows up to its limit meanwhile.
  */
-export class InboxFollower {
+export class InboxReader {
   /** Notified when `position` advances. */
   readonly advances: Listeners<void> = new Listeners();
   readonly #parts: LeaderParts;
   readonly #ledger: Ledger;
   readonly #compactor: Compactor;
-  readonly #end: CancelToken;
+  readonly #leaderEnded: CancelToken;
   readonly #reader: EventReader;
   readonly #pause: () => Promise<void>;
-  readonly #assignedTimes: OwnTimes;
+  readonly #assignedTimes: TimestampAssigner;
   #position: number;
   #recordedMs: number;
 
@@ -45,11 +45,11 @@ export class InboxFollower {
     this.#parts = parts;
     this.#ledger = ledger;
     this.#compactor = compactor;
-    this.#end = end;
+    this.#leaderEnded = end;
     // A record that cannot be decoded becomes a gap, and the metadata of records is not decoded.
     this.#reader = new EventReader(parts.streams.streams.parts.decoder, 'gap', false);
     this.#pause = createYield(parts.clock);
-    this.#assignedTimes = new OwnTimes(ledger.manifest.lastTimes);
+    this.#assignedTimes = new TimestampAssigner(ledger.manifest.lastTimes);
     this.#position = ledger.manifest.inboxNext;
     this.#recordedMs = ledger.manifest.recordedMs;
   }
@@ -75,7 +75,7 @@ export class InboxFollower {
   }
 
   /** Starts a flush of everything read so far, unless a flush is running. */
-  freeze(): void {
+  startFlush(): void {
     if (!this.#compactor.canFreeze) return;
     this.#compactor.freeze({
       inboxNext: this.#position,
@@ -89,7 +89,7 @@ export class InboxFollower {
    */
   async run(): Promise<void> {
     const { clock, logger, streams } = this.#parts;
-    while (!this.#end.cancelled) {
+    while (!this.#leaderEnded.cancelled) {
       try {
         await this.#read();
       } catch (error) {
@@ -97,7 +97,7 @@ export class InboxFollower {
         if (!(error instanceof ClusterError) || code === 'not-found' || code === 'conflict') throw error;
         logger.debug('the inbox of a history cannot be read now', { history: streams.history, error });
       }
-      await waitFor(clock, retryMs, (wake) => this.#end.listen(wake));
+      await waitFor(clock, retryMs, (wake) => this.#leaderEnded.listen(wake));
     }
   }
 
@@ -108,17 +108,21 @@ export class InboxFollower {
     const from = { kind: 'sequence', sequence: this.#position } as const;
     const request = { stream, from, patterns: undefined, untilNow: false, id: this.#ledger.manifest.ids.inbox };
     const source = await streams.streams.hostOf(stream).read(request);
-    const unlisten = this.#end.listen(() => source.close());
+    const unlisten = this.#leaderEnded.listen(() => source.close());
     try {
       for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
         for (const batch of [...batchesToSlices(chunk.batches)].flat()) {
           if (batch.kind === 'gap' && (await this.#ledger.isReplaced())) {
             throw new ClusterError('conflict', 'another leader has compacted the inbox');
           }
-          if (this.#compactor.active.isFull(this.#parts.sizes.freshBytes)) await this.#makeSpace();
+          if (this.#compactor.active.isFull(this.#parts.sizes.bufferBytes)) await this.#flushFullBuffer();
           // Decodes a very large record in time slices, so that `#applyBatch` does not block the event loop.
-          await streams.streams.readingCapacity?.prepareLarge(this.#reader, [batch], () => !this.#end.cancelled);
-          if (this.#end.cancelled) return;
+          await streams.streams.readingCapacity?.prepareLarge(
+            this.#reader,
+            [batch],
+            () => !this.#leaderEnded.cancelled,
+          );
+          if (this.#leaderEnded.cancelled) return;
           this.#applyBatch(batch);
           await this.#pause();
         }
@@ -132,9 +136,9 @@ export class InboxFollower {
   }
 
   /** Waits until the running flush has ended, and then starts the next one if the buffer is still full. */
-  async #makeSpace(): Promise<void> {
+  async #flushFullBuffer(): Promise<void> {
     const compactor = this.#compactor;
-    const canContinue = (): boolean => compactor.canFreeze || this.#end.cancelled;
+    const canContinue = (): boolean => compactor.canFreeze || this.#leaderEnded.cancelled;
     this.advances.tell();
     while (!canContinue()) {
       await waitUntil(
@@ -142,10 +146,10 @@ export class InboxFollower {
         flushWaitMs,
         canContinue,
         (wake) => compactor.changes.add(wake),
-        (wake) => this.#end.listen(wake),
+        (wake) => this.#leaderEnded.listen(wake),
       );
     }
-    if (compactor.active.isFull(this.#parts.sizes.freshBytes)) this.freeze();
+    if (compactor.active.isFull(this.#parts.sizes.bufferBytes)) this.startFlush();
   }
 
   #applyBatch(batch: LogBatch): void {
@@ -161,7 +165,7 @@ export class InboxFollower {
     // that were recorded with the wrong clock end in the future, and a flush cuts them back to the present.
     const wasClockCorrected = batch.origin === undefined && batch.timeMs < this.#recordedMs - dayMs;
     this.#recordedMs = wasClockCorrected ? batch.timeMs : Math.max(this.#recordedMs, batch.timeMs);
-    if (wasClockCorrected && this.#compactor.gaps.some((gap) => endsTooLate(gap, batch.timeMs))) this.freeze();
+    if (wasClockCorrected && this.#compactor.gaps.some((gap) => endsTooLate(gap, batch.timeMs))) this.startFlush();
   }
 
   readonly #applyEvent = (event: StreamEvent): void => {
@@ -177,7 +181,7 @@ export class InboxFollower {
     this.#addPoints(points);
     for (const entry of entries) {
       active.addEntry(entry);
-      devices.note(entry.device, dayOf(entry.timeMs));
+      devices.recordDay(entry.device, dayOf(entry.timeMs));
     }
   };
 
@@ -187,7 +191,7 @@ export class InboxFollower {
    */
   #convertOrReport(event: StreamEvent): EventRows {
     try {
-      return this.#parts.take(event, this.#assignedTimes);
+      return this.#parts.eventToRows(event, this.#assignedTimes);
     } catch (error) {
       const reason = `record ${event.sequence} of its inbox cannot be stored: ${errorText(error)}`;
       this.#compactor.reportLoss({ fromMs: event.timeMs, toMs: event.timeMs + 1, reason: 'lost' }, reason);
@@ -200,7 +204,7 @@ export class InboxFollower {
     let readings = 0;
     for (const point of points) {
       const count = active.addPoint(point);
-      if (count > 0) devices.note(point.device, dayOf(point.timeMs));
+      if (count > 0) devices.recordDay(point.device, dayOf(point.timeMs));
       readings += count;
     }
     this.#parts.metrics.readings.add(readings);

@@ -27,10 +27,14 @@ export type Layer<Row> = () => Promise<LayerChunk<Row> | undefined> | LayerChunk
  * to which it has applied removals in `purged`. If a device was removed at a higher rank, its data in that table is
  * from before the removal.
  */
-export type RemovalOf = (device: string) => number;
+export type RemovalRankOf = (device: string) => number;
 
 /** Returns the cursor's next block with this key, skipping blocks that were written before the device was removed. */
-export async function findBlock(cursor: RunCursor, key: BlockKey, removalOf: RemovalOf): Promise<Block | undefined> {
+export async function findBlock(
+  cursor: RunCursor,
+  key: BlockKey,
+  removalOf: RemovalRankOf,
+): Promise<Block | undefined> {
   const rank = removalOf(key.device);
   for (let block = await cursor.find(key); block !== undefined; block = await cursor.find(key)) {
     if (rank <= (cursor.table?.purged ?? 0)) return block;
@@ -44,7 +48,7 @@ export async function findLayers<Row>(
   cursors: readonly RunCursor[],
   key: BlockKey,
   reading: {
-    readonly removalOf: RemovalOf;
+    readonly removalOf: RemovalRankOf;
     readonly decode: (bytes: Uint8Array, table: Table) => readonly Row[] | Promise<readonly Row[]>;
   },
 ): Promise<Layer<Row>[]> {
@@ -76,7 +80,7 @@ export function rowsToLayer<Row>(shape: Shape<Row>, all: readonly Row[]): Layer<
 export function dropRemoved(
   entries: readonly HistoryEntry[],
   table: Table,
-  removalOf: RemovalOf,
+  removalOf: RemovalRankOf,
 ): readonly HistoryEntry[] {
   return entries.filter(({ device }) => removalOf(device) <= table.purged);
 }
@@ -90,17 +94,17 @@ export async function* mergeLayers<Row>(
   layers: readonly Layer<Row>[],
   pause: () => Promise<void>,
 ): AsyncGenerator<readonly Row[], void> {
-  const heads: (LayerChunk<Row> | undefined)[] = [];
+  const currentChunks: (LayerChunk<Row> | undefined)[] = [];
   for (let fromMs = -Infinity; fromMs < Infinity;) {
     let untilMs = Infinity;
     for (const [at, layer] of layers.entries()) {
-      if (fromMs === -Infinity || (heads[at]?.untilMs ?? Infinity) < fromMs) {
-        heads[at] = await layer();
+      if (fromMs === -Infinity || (currentChunks[at]?.untilMs ?? Infinity) < fromMs) {
+        currentChunks[at] = await layer();
         await pause();
       }
-      untilMs = Math.min(untilMs, heads[at]?.untilMs ?? Infinity);
+      untilMs = Math.min(untilMs, currentChunks[at]?.untilMs ?? Infinity);
     }
-    const parts = sliceHeads(shape, heads, fromMs, untilMs);
+    const parts = sliceChunks(shape, currentChunks, fromMs, untilMs);
     const rows = parts.length > 1 ? shape.merge(parts) : parts[0];
     if (parts.length > 1) await pause();
     if (rows !== undefined) yield rows;
@@ -108,14 +112,14 @@ export async function* mergeLayers<Row>(
   }
 }
 
-function sliceHeads<Row>(
+function sliceChunks<Row>(
   shape: Shape<Row>,
-  heads: readonly (LayerChunk<Row> | undefined)[],
+  currentChunks: readonly (LayerChunk<Row> | undefined)[],
   fromMs: number,
   untilMs: number,
 ): (readonly Row[])[] {
   const isWhole = fromMs === -Infinity && untilMs === Infinity;
-  const parts = heads.map((head) =>
+  const parts = currentChunks.map((head) =>
     head === undefined || isWhole ? (head?.rows ?? []) : shape.slice(head.rows, fromMs, untilMs + 1),
   );
   return parts.filter((rows) => rows.length > 0);

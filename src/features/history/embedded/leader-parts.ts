@@ -4,7 +4,7 @@ import type { Logger } from '../../../base/logger.js';
 import type { NodeHealth } from '../../../host/node-health.js';
 import type { Absence } from '../../../host/data-owners.js';
 import type { RecordedEvent, EventRows } from '../intake/history-intake.js';
-import type { OwnTimes } from '../intake/own-times.js';
+import type { TimestampAssigner } from '../intake/own-times.js';
 import type { HistoryStreams } from './history-streams.js';
 import type { NodeHeadroom } from './machine/disk-headroom.js';
 import type { HistoryRetention } from './machine/plan-job.js';
@@ -27,14 +27,14 @@ export interface LeaderParts extends HistoryRetention {
    * Returns the retention by which compaction deletes data. When a user shortens the retention, queries apply the new
    * one immediately, but this returns the old one for a grace period.
    */
-  readonly findStoredKeeping?: (() => HistoryRetention) | undefined;
+  readonly findRetentionWithGrace?: (() => HistoryRetention) | undefined;
   readonly streams: HistoryStreams;
   /** Returns the periods in which the resource of this history did not exist. */
   readonly listAbsences?: () => readonly Absence[];
   /** Converts a recorded event to the readings and timeline entries to store. */
-  readonly take: (event: RecordedEvent, times: OwnTimes) => EventRows;
+  readonly eventToRows: (event: RecordedEvent, times: TimestampAssigner) => EventRows;
   /** Reads the free disk space of the nodes that have the streams. Nodes that do not respond are omitted. */
-  readonly readHeadrooms: () => Promise<readonly NodeHeadroom[]>;
+  readonly readFreeSpace: () => Promise<readonly NodeHeadroom[]>;
   /** Whether a node of an earlier release could become the leader of this history. */
   readonly expectsOlderNode: () => boolean;
   readonly partitionAt: (index: number) => OtherPartition;
@@ -42,6 +42,6 @@ export interface LeaderParts extends HistoryRetention {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Raises the warnings that `scalebus status` shows. */
-  readonly concerns: NodeHealth;
+  readonly health: NodeHealth;
   readonly metrics: StoreMetrics;
 }

@@ -65,7 +65,7 @@ export class LeaderSupervisor {
   }
 
   async #runTerm(term: CancelSource): Promise<void> {
-    const { clock, logger, concerns, streams } = this.#parts;
+    const { clock, logger, health: concerns, streams } = this.#parts;
     let clearWarning: (() => void) | undefined;
     // Ask that the history's streams are led by this node too, until the term ends.
     term.listen(streams.preferAsLeaders());

@@ -21,7 +21,7 @@ import { endOffset } from './machine/plan-job.js';
 /** A running flush, job or rewrite. No page that it has written is deleted while it runs. */
 export interface Work {
   /** The next sequence number of each shelf when the work began. */
-  readonly from: Readonly<ByShelf>;
+  readonly startSequences: Readonly<ByShelf>;
 }
 
 /**
@@ -54,14 +54,14 @@ export class Ledger {
   #manifest: Manifest;
   /** Sequence number of the last commit, or 0 if there is none. */
   #sequence: number;
-  #isStored: boolean;
+  #isManifestCommitted: boolean;
   /** Scheduled trims of the shelves, one per commit, oldest first. */
-  #trims: { readonly atMs: number; readonly before: Readonly<ByShelf> }[] = [];
+  #trims: { readonly atMs: number; readonly firstNeeded: Readonly<ByShelf> }[] = [];
   /**
    * Sequence number of the commit for which the inbox and the commit log were last trimmed, or -1 before the first
    * trim.
    */
-  #trimmedFor = -1;
+  #lastTrimmedCommit = -1;
 
   private constructor(
     streams: HistoryStreams,
@@ -72,7 +72,7 @@ export class Ledger {
     this.#clock = clock;
     this.#manifest = loaded.manifest;
     this.#sequence = loaded.sequence;
-    this.#isStored = loaded.isStored;
+    this.#isManifestCommitted = loaded.isStored;
     this.#next = loaded.next;
     this.#offsets = byShelf((shelf) => endOffset(loaded.manifest, shelf));
   }
@@ -98,10 +98,10 @@ export class Ledger {
       ({ sequence } = event);
     }
     const [inbox, young, days, hours] = await Promise.all([
-      streams.ends('inbox'),
-      streams.ends('young'),
-      streams.ends('days'),
-      streams.ends('hours'),
+      streams.readBounds('inbox'),
+      streams.readBounds('young'),
+      streams.readBounds('days'),
+      streams.readBounds('hours'),
     ]);
     const ends = { inbox, young, days, hours };
     const matching = commits.findLast(({ ids }) => ids.young === young.id) ?? commits.at(-1) ?? emptyManifest;
@@ -136,7 +136,7 @@ export class Ledger {
    * and the old manifest would then point to the wrong data.
    */
   get isStored(): boolean {
-    return this.#isStored;
+    return this.#isManifestCommitted;
   }
 
   /** True if a trim might delete pages. */
@@ -146,11 +146,11 @@ export class Ledger {
 
   /** Whether another leader has committed since this one's last commit. */
   async isReplaced(): Promise<boolean> {
-    return this.#serialize(async () => (await this.#streams.ends('commits')).next > this.#sequence + 1);
+    return this.#serialize(async () => (await this.#streams.readBounds('commits')).next > this.#sequence + 1);
   }
 
   begin(): Work {
-    const work = { from: { ...this.#next } };
+    const work = { startSequences: { ...this.#next } };
     this.#runningWork.add(work);
     return work;
   }
@@ -194,10 +194,12 @@ export class Ledger {
       await Promise.all(shelves.map((shelf) => this.#checkId(shelf)));
       const manifest = applyChange(this.#manifest, change);
       // Compute for each shelf the first record that a table or other running work still needs.
-      const before = { ...this.#next };
-      for (const { shelf, start } of manifest.tables) before[shelf] = Math.min(before[shelf], start);
+      const firstNeeded = { ...this.#next };
+      for (const { shelf, start } of manifest.tables) firstNeeded[shelf] = Math.min(firstNeeded[shelf], start);
       for (const other of this.#runningWork) {
-        if (other !== work) for (const shelf of shelves) before[shelf] = Math.min(before[shelf], other.from[shelf]);
+        if (other !== work) {
+          for (const shelf of shelves) firstNeeded[shelf] = Math.min(firstNeeded[shelf], other.startSequences[shelf]);
+        }
       }
       // This commit completes an erasure, which purges removed devices from the disk. Earlier commits still contain
       // their names, and a stream never deletes its last file. So first append a commit that is padded to fill the
@@ -205,8 +207,8 @@ export class Ledger {
       if (change.erasure === 'over') await this.#appendCommit({ ...this.#manifest, filler: createFiller() });
       await this.#appendCommit(manifest);
       this.#manifest = manifest;
-      this.#isStored = true;
-      this.#trims.push({ atMs: this.#clock.now() + trimDelayMs, before });
+      this.#isManifestCommitted = true;
+      this.#trims.push({ atMs: this.#clock.now() + trimDelayMs, firstNeeded });
       onStored?.();
     });
   }
@@ -214,13 +216,13 @@ export class Ledger {
   /** Deletes the records that are no longer needed. With `isUrgent`, it does not wait for running queries. */
   async trim(isUrgent: boolean): Promise<void> {
     const [sequence, { inboxNext }] = [this.#sequence, this.#manifest];
-    if (this.#isStored && sequence > this.#trimmedFor) {
+    if (this.#isManifestCommitted && sequence > this.#lastTrimmedCommit) {
       await Promise.all([this.#streams.trim('inbox', inboxNext), this.#streams.trim('commits', sequence)]);
-      this.#trimmedFor = sequence;
+      this.#lastTrimmedCommit = sequence;
     }
     const due = this.#trims.findLast(({ atMs }) => isUrgent || atMs <= this.#clock.now());
     if (due === undefined) return;
-    await Promise.all(shelves.map((shelf) => this.#streams.trim(shelf, due.before[shelf])));
+    await Promise.all(shelves.map((shelf) => this.#streams.trim(shelf, due.firstNeeded[shelf])));
     this.#trims = this.#trims.slice(this.#trims.indexOf(due) + 1);
   }
 
@@ -232,7 +234,7 @@ export class Ledger {
   }
 
   async #checkId(shelf: Shelf): Promise<void> {
-    if ((await this.#streams.ends(shelf)).id === this.#manifest.ids[shelf]) return;
+    if ((await this.#streams.readBounds(shelf)).id === this.#manifest.ids[shelf]) return;
     throw new ClusterError('not-found', `stream ${this.#streams.nameOf(shelf)} was removed and defined again`);
   }
 }

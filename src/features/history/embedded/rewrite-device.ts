@@ -53,9 +53,14 @@ interface Input {
 const spaces = ['readings', 'hours', 'entries'] as const;
 
 /** Returns the devices whose existing blocks in this partition become void. */
-export function devicesOfRewrite({ source, target, from, to }: Rewrite): readonly string[] {
-  if (source === undefined || from !== undefined) return [target];
-  return to === undefined ? [source, target] : [source];
+export function devicesOfRewrite({
+  source,
+  target,
+  from: sourcePartition,
+  to: targetPartition,
+}: Rewrite): readonly string[] {
+  if (source === undefined || sourcePartition !== undefined) return [target];
+  return targetPartition === undefined ? [source, target] : [source];
 }
 
 /**
@@ -124,7 +129,7 @@ export class DeviceRewriter {
 
   async #writeReadings(day: number): Promise<void> {
     const { view, pause } = this.#parts;
-    const { target, without } = this.#rewrite;
+    const { target, without: deletedRange } = this.#rewrite;
     const { rank } = view.manifest;
     // The values that `goneBeforeDay` and `goneRank` will have after the commit. Days before `goneBeforeDay` are gone,
     // and `goneRank` is the rank at which that day last advanced.
@@ -132,9 +137,11 @@ export class DeviceRewriter {
     const goneRank = goneBeforeDay > view.manifest.goneBeforeDay ? rank : (view.manifest.goneRank ?? 0);
     const key = { day, device: target };
     const isGone = day < goneBeforeDay;
-    const overlapsDeletion = without !== undefined && without.fromMs < (day + 1) * dayMs && without.toMs > day * dayMs;
-    const stored = await this.#findHours(day);
-    const builder = !isGone && (overlapsDeletion || stored.length > 1) ? new HourBuilder(undefined, pause) : undefined;
+    const overlapsDeletion =
+      deletedRange !== undefined && deletedRange.fromMs < (day + 1) * dayMs && deletedRange.toMs > day * dayMs;
+    const storedSummaries = await this.#readSummaryBlocks(day);
+    const builder =
+      !isGone && (overlapsDeletion || storedSummaries.length > 1) ? new HourBuilder(undefined, pause) : undefined;
     // Readings can still arrive late for a gone day. Readers only accept them from tables with a rank above `goneRank`,
     // so they must be written with such a rank.
     const settledRank = isGone ? goneRank + 1 : rewrittenRank;
@@ -145,7 +152,8 @@ export class DeviceRewriter {
     for await (const columns of this.#readReadings(day, 'young')) {
       await this.#writerFor('readings', 'young', rank + 1).addRows(key, readingsShape, columns);
     }
-    const bytes = await (builder?.finish(this.#parts.shortensHours) ?? this.#joinHours(stored, overlapsDeletion));
+    const bytes = await (builder?.finish(this.#parts.mayUseShortForm) ??
+      this.#mergeStoredSummaries(storedSummaries, overlapsDeletion));
     if (bytes !== undefined) {
       const times = { firstMs: day * dayMs, lastMs: (day + 1) * dayMs - 1 };
       await this.#writerFor('hours', 'hours', rewrittenRank).add({ ...key, ...times, bytes });
@@ -163,7 +171,7 @@ export class DeviceRewriter {
 
   async *#readReadings(day: number, shelf: Shelf): AsyncGenerator<readonly Column[], void> {
     const { pause } = this.#parts;
-    const { without } = this.#rewrite;
+    const { without: deletedRange } = this.#rewrite;
     const layers: Layer<Column>[] = [];
     for (const input of this.#inputs) {
       const { device, view } = input;
@@ -173,7 +181,8 @@ export class DeviceRewriter {
       layers.push(...(await view.readingLayers(cursors, { day, device })));
     }
     for await (const columns of resizeChunks(readingsShape, mergeLayers(readingsShape, layers, pause))) {
-      const remaining = without === undefined ? columns : columns.flatMap((column) => cutColumn(column, without));
+      const remaining =
+        deletedRange === undefined ? columns : columns.flatMap((column) => cutColumn(column, deletedRange));
       if (remaining.length > 0) yield remaining;
     }
   }
@@ -194,7 +203,7 @@ export class DeviceRewriter {
     }
   }
 
-  async #findHours(day: number): Promise<readonly Uint8Array[]> {
+  async #readSummaryBlocks(day: number): Promise<readonly Uint8Array[]> {
     const blocks: Uint8Array[] = [];
     for (const input of this.#inputs) {
       const block = await input.view.findHours(openCursors(input, 'hours', 'hours', day), {
@@ -210,7 +219,10 @@ export class DeviceRewriter {
    * Merges and filters stored summaries that cannot or need not be recomputed. Resolves with `undefined` if none are
    * left.
    */
-  async #joinHours(blocks: readonly Uint8Array[], overlapsDeletion: boolean): Promise<Uint8Array | undefined> {
+  async #mergeStoredSummaries(
+    blocks: readonly Uint8Array[],
+    overlapsDeletion: boolean,
+  ): Promise<Uint8Array | undefined> {
     if (blocks.length <= 1 && !overlapsDeletion) return blocks[0];
     if (blocks.length > 1) checkDisjoint(blocks);
     const { without } = this.#rewrite;

@@ -53,51 +53,52 @@ async function start(
   settings: EmbeddedSettings,
   partition?: PartitionParts,
 ): Promise<RunningEmbeddedStore> {
-  const { topics, sources = [], keepMs, keepSummariesMs, inboxBytesMax, take } = settings;
+  const { topics, sources = [], keepMs, keepSummariesMs, inboxBytesMax, eventToRows: take } = settings;
   const { clock, logger, metrics, readHeap } = host.environment;
   const { rpc } = host.clusterParts;
-  const running = await host.use(streamsFeature);
-  const streams = new HistoryStreams(running.streams, settings.name, partition);
-  const [name, count] = [streams.id, partition?.count ?? 1];
+  const streamsRuntime = await host.use(streamsFeature);
+  const streams = new HistoryStreams(streamsRuntime.streams, settings.name, partition);
+  const [instanceId, partitionCount] = [streams.id, partition?.count ?? 1];
   await streams.defineInbox(topics, sources, inboxBytesMax);
   const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
   const client = rpc.client(leaderContract);
-  const olderNodes = watchOlderNodes(host, name);
+  const olderNodes = watchOlderNodes(host, instanceId);
   // An absence is a period in which the resource that defines the history did not exist.
   const listAbsences = (): readonly Absence[] =>
-    dataOwnersOf(host).source?.listAbsences(`history/${settings.name}`) ?? [];
+    dataOwnersOf(host).resources?.listAbsences(`history/${settings.name}`) ?? [];
   const supervisor = new LeaderSupervisor({
     listAbsences,
     streams,
     keepMs,
     keepSummariesMs,
-    findStoredKeeping: settings.findStoredKeeping,
-    take,
+    findRetentionWithGrace: settings.findRetentionWithGrace,
+    eventToRows: take,
     expectsOlderNode: olderNodes.isExpected,
-    readHeadrooms: () => readHeadrooms(host, streams, client),
+    readFreeSpace: () => readHeadrooms(host, streams, client),
     partitionAt: (index) => must(partition, 'a partition').partitionAt(index),
-    sizes: toPartitionSizes(fitToInbox(sizes, inboxBytesMax), count),
+    sizes: toPartitionSizes(fitToInbox(sizes, inboxBytesMax), partitionCount),
     clock,
     logger,
-    concerns: healthOf(host),
-    metrics: partition?.metrics ?? createStoreMetrics(metrics, name),
+    health: healthOf(host),
+    metrics: partition?.metrics ?? createStoreMetrics(metrics, instanceId),
   });
   const handlers = leaderHandlers(supervisor, async () => host.storage?.readHeadroom?.());
-  const registration = rpc.register(leaderContract, handlers, { id: name });
+  const registration = rpc.register(leaderContract, handlers, { id: instanceId });
   // `home` is the leader of a stream.
-  const findLeader = (): string => chooseLeader(host, name, running.directory.find(streams.nameOf('inbox'))?.home);
+  const findLeader = (): string =>
+    chooseLeader(host, instanceId, streamsRuntime.directory.find(streams.nameOf('inbox'))?.home);
   let isStopped = false;
-  const choose = (): void => supervisor.setChosen(!isStopped && findLeader() === host.name);
+  const updateLeadership = (): void => supervisor.setChosen(!isStopped && findLeader() === host.name);
   // Detach from any current RPC call, because the leader outlives the call that triggered the change.
-  const chooseDetached = (): void => void outsideCalls(async () => choose());
-  const unlisten = running.streams.listen(chooseDetached);
-  const watching = rpc.instances$(leaderContract).subscribe(chooseDetached);
-  choose();
-  const unwatch = watchInbox(streams, Math.floor(inboxBytesMax / count), clock, healthOf(host));
+  const updateLeadershipDetached = (): void => void outsideCalls(async () => updateLeadership());
+  const unlisten = streamsRuntime.streams.listen(updateLeadershipDetached);
+  const watching = rpc.instances$(leaderContract).subscribe(updateLeadershipDetached);
+  updateLeadership();
+  const unwatch = watchInbox(streams, Math.floor(inboxBytesMax / partitionCount), clock, healthOf(host));
   const removeLagReport = lagsOf(host).add(() => {
-    const log = running.streams.local?.findLog(streams.nameOf('inbox'));
+    const log = streamsRuntime.streams.local?.findLog(streams.nameOf('inbox'));
     if (log === undefined || findLeader() !== host.name) return [];
-    return [{ kind: 'history', name, ...findLogLag(log, supervisor.leader?.position ?? log.first, clock) }];
+    return [{ kind: 'history', name: instanceId, ...findLogLag(log, supervisor.leader?.position ?? log.first, clock) }];
   });
   const parts = { self: host.name, streams, supervisor, client, findLeader, clock, logger };
   return {
@@ -112,7 +113,7 @@ async function start(
       watching.unsubscribe();
       olderNodes.stop();
       registration.stop();
-      choose();
+      updateLeadership();
       if (reason !== 'removed') return;
       // An absence without an end means that the resource is deleted now. Mark in the inbox when recording ended.
       if (listAbsences().at(-1)?.toMs === Infinity) await endsInTime(clock, markEndTimeoutMs, streams.markEnd());

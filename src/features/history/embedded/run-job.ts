@@ -30,7 +30,7 @@ import { RunCursor, wholeRun } from './run-cursor.js';
 import type { StoreView } from './store-view.js';
 import { TableWriter, type WriterParts } from './table-writer.js';
 import type { Column } from '../blocks/columns.js';
-import { encodeCompleteHours, isComplete } from '../blocks/hour-block.js';
+import { encodeCompleteHours, hasAllReadings } from '../blocks/hour-block.js';
 import { encodeReference } from '../blocks/reading-block.js';
 
 export interface JobParts extends WriterParts, HistoryRetention {
@@ -44,7 +44,7 @@ export interface JobParts extends WriterParts, HistoryRetention {
    * Whether the smaller encodings for hours with few readings may be used. False while some node might be unable to
    * read them.
    */
-  readonly shortensHours: boolean;
+  readonly mayUseShortForm: boolean;
   /**
    * Makes the history's streams start new files. Resolves with a sequence number for each shelf, from which on no
    * record is in an older file.
@@ -109,12 +109,12 @@ async function mergeTables(
       await pause();
     }
   };
-  for await (const { key, holders } of walkKeys(cursors, firstDay, pause)) {
-    const [only] = holders;
+  for await (const { key, cursorsWithKey } of walkKeys(cursors, firstDay, pause)) {
+    const [only] = cursorsWithKey;
     if (space === 'hours') {
-      const block = await view.findHours(holders, key);
+      const block = await view.findHours(cursorsWithKey, key);
       if (block !== undefined) await writer.add(block);
-    } else if (only !== undefined && holders.length === 1 && space !== 'timeline') {
+    } else if (only !== undefined && cursorsWithKey.length === 1 && space !== 'timeline') {
       // Only one run has this key, so its blocks are copied without decoding, except those of a removed device. That
       // does not work for the `timeline`, whose blocks mix the entries of all devices.
       const removalOf = space === 'names' ? () => 0 : view.removalOf;
@@ -126,8 +126,8 @@ async function mergeTables(
         await writer.add(block);
         only.advance();
       }
-    } else if (space === 'readings') await write(key, readingsShape, await view.readingLayers(holders, key));
-    else await write(key, entriesShape, await view.entryLayers(holders, key, space));
+    } else if (space === 'readings') await write(key, readingsShape, await view.readingLayers(cursorsWithKey, key));
+    else await write(key, entriesShape, await view.entryLayers(cursorsWithKey, key, space));
   }
   return writer.finish();
 }
@@ -145,31 +145,35 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     last: { day: tables.reduce((max, { last }) => Math.max(max, last.day), noDay) + 1, device: '' },
   };
   const startDay = tables.reduce((min, { first }) => Math.min(min, first.day), Infinity);
-  const settled = view.cursors('readings', 'days', startDay, range);
-  const summarized = view.cursors('hours', 'hours', startDay, range);
+  const settledCursors = view.cursors('readings', 'days', startDay, range);
+  const summaryCursors = view.cursors('hours', 'hours', startDay, range);
   // Cursors only move forward, and `writeLate` reads the young readings twice, so it needs a second set.
   const secondPassCursors = openCursors(tables, parts);
   const readings = new TableWriter(parts, label);
   const hours = new TableWriter(parts, { ...label, space: 'hours', shelf: 'hours' });
   let goneBeforeDay = noDay;
   let gaps: readonly HistoryGap[] = [];
-  for await (const { key, holders } of walkKeys(openCursors(tables, parts), firstDay, pause)) {
-    const young = await view.readingLayers(holders, key);
-    if (young.length === 0) continue;
+  for await (const { key, cursorsWithKey } of walkKeys(openCursors(tables, parts), firstDay, pause)) {
+    const youngLayers = await view.readingLayers(cursorsWithKey, key);
+    if (youngLayers.length === 0) continue;
     // A day is gone if its raw readings were deleted, so that only its summaries remain.
     const isGone = key.day < view.manifest.goneBeforeDay;
     const isRetained = key.day >= firstReadingsDay;
-    const older = isGone ? [] : await view.readingLayers(settled, key);
-    const stored = (await view.findHours(isGone || older.length > 0 ? summarized : [], key))?.bytes;
-    const builder = new HourBuilder(isGone ? stored : undefined, pause);
+    const settledLayers = isGone ? [] : await view.readingLayers(settledCursors, key);
+    const storedSummaries = (await view.findHours(isGone || settledLayers.length > 0 ? summaryCursors : [], key))
+      ?.bytes;
+    const builder = new HourBuilder(isGone ? storedSummaries : undefined, pause);
     const target = { key, writer: isRetained ? readings : undefined, builder, parts };
     // Normally the settled readings stay where they are, and only the late ones are written. But if a day had very few
-    // readings, they exist only inside its summaries (`isComplete`). Those summaries are about to be replaced, so the
+    // readings, they exist only inside its summaries (`hasAllReadings`). Those summaries are about to be replaced, so the
     // whole day must be written again.
     const bytes =
-      older.length === 0 || isComplete(stored)
-        ? await writeDay(target, [...older, ...young])
-        : await writeLate(target, young, [...older, ...(await view.readingLayers(secondPassCursors, key))]);
+      settledLayers.length === 0 || hasAllReadings(storedSummaries)
+        ? await writeDay(target, [...settledLayers, ...youngLayers])
+        : await writeLate(target, youngLayers, [
+            ...settledLayers,
+            ...(await view.readingLayers(secondPassCursors, key)),
+          ]);
     if (bytes !== undefined) {
       await hours.add({ ...key, firstMs: key.day * dayMs, lastMs: (key.day + 1) * dayMs - 1, bytes });
     }
@@ -201,7 +205,7 @@ async function writeDay(
   const chunks = mergeReadings(layers, parts);
   // A reference is not possible on a gone day: its summaries also include deleted readings, so the present ones could
   // not be recovered from them.
-  let mayWriteReference = parts.shortensHours && key.day >= parts.view.manifest.goneBeforeDay;
+  let mayWriteReference = parts.mayUseShortForm && key.day >= parts.view.manifest.goneBeforeDay;
   for (let chunk = await chunks.next(); chunk.done !== true; mayWriteReference = false) {
     const columns = chunk.value;
     chunk = await chunks.next();
@@ -213,7 +217,7 @@ async function writeDay(
     await writer?.addRows(key, readingsShape, columns);
     await builder.add(columns);
   }
-  return builder.finish(parts.shortensHours);
+  return builder.finish(parts.mayUseShortForm);
 }
 
 /** Writes only the late readings, and returns the summaries of all readings. */
@@ -227,7 +231,7 @@ async function writeLate(
     await parts.pause();
   }
   for await (const columns of mergeReadings(all, parts)) await builder.add(columns);
-  return builder.finish(parts.shortensHours);
+  return builder.finish(parts.mayUseShortForm);
 }
 
 function mergeReadings(layers: readonly Layer<Column>[], { pause }: JobParts): AsyncGenerator<readonly Column[], void> {
@@ -246,7 +250,7 @@ async function* walkKeys(
   cursors: readonly RunCursor[],
   firstDay: number,
   pause: () => Promise<void>,
-): AsyncGenerator<{ readonly key: BlockKey; readonly holders: readonly RunCursor[] }, void> {
+): AsyncGenerator<{ readonly key: BlockKey; readonly cursorsWithKey: readonly RunCursor[] }, void> {
   for (let from: BlockKey = { day: firstDay, device: '' }; ;) {
     let key: BlockKey | undefined;
     let cursorsWithKey: RunCursor[] = [];
@@ -258,7 +262,7 @@ async function* walkKeys(
       if (order <= 0) cursorsWithKey.push(cursor);
     }
     if (key === undefined) return;
-    yield { key, holders: cursorsWithKey };
+    yield { key, cursorsWithKey: cursorsWithKey };
     await pause();
     // The smallest key after this one.
     from = { day: key.day, device: `${key.device}\0` };

@@ -24,7 +24,7 @@ export async function runPartitions(
   settings: EmbeddedSettings,
   count: number,
 ): Promise<RunningPartitions> {
-  const { name, take } = settings;
+  const { name, eventToRows: take } = settings;
   checkPartitionCount((await host.use(streams)).streams, name, count);
   if (count === 1) return runEmbeddedStore(host, settings);
   const tenant = findTenant(name);
@@ -48,7 +48,7 @@ export async function runPartitions(
       const hasDevice = (device: string): boolean => indexOf(device) === index;
       const partitionSettings: EmbeddedSettings = {
         ...settings,
-        take: (event, times) => take(event, times, hasDevice),
+        eventToRows: (event, times) => take(event, times, hasDevice),
       };
       partitions.push(
         await runEmbeddedStore(host, partitionSettings, { index, count, metrics: createMetrics(), partitionAt }),

@@ -87,7 +87,7 @@ export class StoreReader {
         const stored = await view.readingLayers(cursors, key, properties);
         for await (const columns of mergeLayers(
           readingsShape,
-          [...stored, ...findFresh(view, key, properties)],
+          [...stored, ...findBufferLayers(view, key, properties)],
           pause,
         )) {
           yield* toBatches(columnsToPoints(device, readingsShape.slice(columns, fromMs, toMs)), () => columns.length);
@@ -105,23 +105,23 @@ export class StoreReader {
       kinds.includes(entry.kind) && (name ?? entry.name) === entry.name && requested?.has(entry.device) !== false;
     const byDevice = devices !== undefined && devices.length <= mergedDevicesMax;
     // Entries are stored twice: by device, and in the timeline, whose blocks have an empty device name.
-    const [space, keys] = byDevice ? (['entries', devices] as const) : (['timeline', ['']] as const);
+    const [space, blockDevices] = byDevice ? (['entries', devices] as const) : (['timeline', ['']] as const);
     for (const day of await listDays(
       this.#parts.view(),
       space,
-      { devices: keys, fromMs, toMs },
+      { devices: blockDevices, fromMs, toMs },
       firstRetainedDay(nowMs, keepMs),
     )) {
       const view = this.#parts.view();
       const layers: Layer<HistoryEntry>[] = [];
-      for (const device of keys) {
+      for (const device of blockDevices) {
         const key = { day, device };
         layers.push(...(await view.entryLayers(openCursors(view, space, { last: key, fromMs, toMs }), key, space)));
       }
-      for (const fresh of view.fresh) {
+      for (const fresh of view.buffers) {
         const all = fresh.days.get(day)?.entries ?? new Map<string, HistoryEntry[]>();
-        const validDevices = (byDevice ? keys : [...all.keys()]).filter((device) =>
-          view.freshOf(device).includes(fresh),
+        const validDevices = (byDevice ? blockDevices : [...all.keys()]).filter((device) =>
+          view.validBuffersOf(device).includes(fresh),
         );
         const lists = validDevices.map((device) =>
           entriesShape.slice(all.get(device) ?? [], fromMs, toMs).filter(matches),
@@ -152,19 +152,19 @@ export class StoreReader {
     const young = view.cursors('readings', 'young', day, range);
     // If the hourly summaries suffice, do not read ahead: only a device with late readings needs its settled ones.
     const settled = view.cursors('readings', 'days', day, summariesSuffice ? { ...times, last } : range);
-    const summarized = view.cursors('hours', 'hours', day, range);
+    const summaryCursors = view.cursors('hours', 'hours', day, range);
     for (const summarizer of group.summarizers) {
       const key = { day, device: summarizer.device };
       const isGroupFull = group.createCounter(summarizer);
       const late = young.length === 0 ? [] : await view.readingLayers(young, key, query.properties);
-      late.push(...findFresh(view, key, query.properties));
+      late.push(...findBufferLayers(view, key, query.properties));
       if (isGone || (summariesSuffice && late.length === 0)) {
-        const stored = (await view.findHours(summarized, key))?.bytes;
+        const stored = (await view.findHours(summaryCursors, key))?.bytes;
         for await (const block of this.#addLate(stored, late)) {
           yield* this.#addInParts(summarizer.addHours(block), group, isGroupFull);
         }
       } else {
-        const layers = [...(await view.readingLayers(settled, key, query.properties, summarized)), ...late];
+        const layers = [...(await view.readingLayers(settled, key, query.properties, summaryCursors)), ...late];
         for await (const columns of mergeLayers(readingsShape, layers, pause)) {
           summarizer.addReadings(columns);
           if (isGroupFull()) yield* this.#takeSummaries(group);
@@ -223,18 +223,19 @@ export class StoreReader {
   async #planSummaries(query: StoreQuery): Promise<readonly number[]> {
     const view = this.#parts.view();
     const firstDay = firstRetainedDay(this.#parts.nowMs, this.#parts.keepSummariesMs);
-    const days = findFreshDays(view, query, firstDay);
+    const days = findBufferedDays(view, query, firstDay);
     const cost = { readingBytes: 0, hourBytes: 0 };
     const { costFactor = 1 } = query;
     // A device with at most two readings per hour stores them only inside its hourly summaries. A query for raw
     // readings may therefore have to read the pages of summaries instead, whose size is counted here.
     let referencedBytes = 0;
-    const usesHours = (day: number): boolean =>
+    const usesSummaries = (day: number): boolean =>
       day < view.manifest.goneBeforeDay || hoursSuffice(query, day * dayMs, (day + 1) * dayMs);
     for (const table of view.manifest.tables) {
       if ((table.space !== 'readings' && table.space !== 'hours') || !tableMayMatch(table, query, firstDay)) continue;
       // Young tables are always read. Otherwise a day is read either from its summaries or from its raw readings.
-      const isRead = (day: number): boolean => table.shelf === 'young' || usesHours(day) === (table.space === 'hours');
+      const isRead = (day: number): boolean =>
+        table.shelf === 'young' || usesSummaries(day) === (table.space === 'hours');
       if (table.space === 'readings' && table.first.day === table.last.day && !isRead(table.first.day)) continue;
       for (const ref of await view.pages.index(table)) {
         if (ref.day < firstDay || !pageMayMatch(ref, query)) continue;
@@ -257,7 +258,7 @@ export async function listDays(
   range: StoreRange,
   firstDay: number,
 ): Promise<readonly number[]> {
-  const days = findFreshDays(view, range, firstDay);
+  const days = findBufferedDays(view, range, firstDay);
   for (const table of view.manifest.tables) {
     if (table.space !== space || !tableMayMatch(table, range, firstDay)) continue;
     if (table.first.day === table.last.day) days.add(table.first.day);
@@ -276,18 +277,18 @@ function openCursors(view: StoreView, space: Space, range: RunRange): readonly R
   ];
 }
 
-function findFresh(
+function findBufferLayers(
   view: StoreView,
   { day, device }: BlockKey,
   properties: readonly string[] | undefined,
 ): Layer<Column>[] {
-  return view.freshOf(device).flatMap(({ days }) => {
+  return view.validBuffersOf(device).flatMap(({ days }) => {
     const builder = days.get(day)?.readings.get(device);
     return builder === undefined ? [] : [rowsToLayer(readingsShape, selectColumns(builder.build(), properties))];
   });
 }
 
-function findFreshDays({ fresh }: StoreView, { fromMs, toMs }: StoreRange, firstDay: number): Set<number> {
+function findBufferedDays({ buffers: fresh }: StoreView, { fromMs, toMs }: StoreRange, firstDay: number): Set<number> {
   const all = fresh.flatMap(({ days }) => [...days.keys()]);
   return new Set(all.filter((day) => day >= Math.max(firstDay, dayOf(fromMs)) && day * dayMs < toMs));
 }

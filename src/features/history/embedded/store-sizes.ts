@@ -6,11 +6,11 @@ import { shareOfHeap } from '../../../base/heap-table.js';
  */
 export interface StoreSizes {
   /** Heap limit of one buffer of unflushed data. During a flush, a leader has two such buffers. */
-  readonly freshBytes: number;
+  readonly bufferBytes: number;
   /** Size of the cache of pages and indexes. */
   readonly cacheBytes: number;
   /** Heap limit of the device list. Above it, `write` rejects new devices. */
-  readonly namesBytes: number;
+  readonly deviceListBytes: number;
   /** Size at which a page is ended. */
   readonly pageBytes: number;
   /** Number of pages at which a table is ended. */
@@ -29,29 +29,36 @@ export function findStoreSizes(heapLimitBytes: number = 1024 * mebibyte): StoreS
   const freshBytes = shareOfHeap('historyUnflushed', heapLimitBytes);
   const cacheBytes = Math.min(32 * mebibyte, freshBytes);
   const namesBytes = shareOfHeap('historyNames', heapLimitBytes);
-  return { freshBytes, cacheBytes, namesBytes, pageBytes: 32 * 1024, tablePages: 2048, slackBytes: 16 * mebibyte };
+  return {
+    bufferBytes: freshBytes,
+    cacheBytes,
+    deviceListBytes: namesBytes,
+    pageBytes: 32 * 1024,
+    tablePages: 2048,
+    slackBytes: 16 * mebibyte,
+  };
 }
 
 /** Divides the memory among the partitions, because one node may lead all of them. */
 export function toPartitionSizes(sizes: StoreSizes, count: number): StoreSizes {
-  const { freshBytes, cacheBytes, namesBytes, slackBytes } = sizes;
+  const { bufferBytes: freshBytes, cacheBytes, deviceListBytes: namesBytes, slackBytes } = sizes;
   return {
     ...sizes,
-    freshBytes: freshBytes / count,
+    bufferBytes: freshBytes / count,
     cacheBytes: cacheBytes / count,
-    namesBytes: namesBytes / count,
+    deviceListBytes: namesBytes / count,
     slackBytes: slackBytes / count,
   };
 }
 
 /**
- * A leader flushes after reading this multiple of `freshBytes` from the inbox, however little of that it had to store.
+ * A leader flushes after reading this multiple of `bufferBytes` from the inbox, however little of that it had to store.
  */
-export const inboxPerFreshByte = 4;
+export const inboxBytesPerBufferByte = 4;
 
 /**
- * Lowers `freshBytes` so that a flush starts when the inbox is a quarter full, because only a flush frees space in it.
+ * Lowers `bufferBytes` so that a flush starts when the inbox is a quarter full, because only a flush frees space in it.
  */
 export function fitToInbox(sizes: StoreSizes, inboxBytesMax: number): StoreSizes {
-  return { ...sizes, freshBytes: Math.min(sizes.freshBytes, inboxBytesMax / 4 / inboxPerFreshByte) };
+  return { ...sizes, bufferBytes: Math.min(sizes.bufferBytes, inboxBytesMax / 4 / inboxBytesPerBufferByte) };
 }

@@ -1,9 +1,9 @@
 import type { Column } from '../blocks/columns.js';
 import { decodeEntries } from '../blocks/entry-block.js';
-import { completeHoursToColumns, isComplete } from '../blocks/hour-block.js';
+import { completeHoursToColumns, hasAllReadings } from '../blocks/hour-block.js';
 import { decodeReadings, isReference } from '../blocks/reading-block.js';
 import type { HistoryEntry } from '../api.js';
-import { dropRemoved, findBlock, findLayers, type Layer, type RemovalOf } from './layers.js';
+import { dropRemoved, findBlock, findLayers, type Layer, type RemovalRankOf } from './layers.js';
 import type { FreshData } from './fresh-data.js';
 import { type BlockKey, type Manifest, type Shelf, type Space, type Table, tablesToRuns } from './machine/manifest.js';
 import type { Block } from './machine/pages.js';
@@ -29,13 +29,13 @@ const manifestIndexes = new WeakMap<Manifest, ManifestIndex>();
 export class StoreView {
   readonly manifest: Manifest;
   /** The in-memory buffers, oldest first. */
-  readonly fresh: readonly FreshData[];
+  readonly buffers: readonly FreshData[];
   readonly pages: PageStore;
   readonly #index: ManifestIndex;
 
-  constructor(manifest: Manifest, fresh: readonly FreshData[], pages: PageStore) {
+  constructor(manifest: Manifest, buffers: readonly FreshData[], pages: PageStore) {
     this.manifest = manifest;
-    this.fresh = fresh;
+    this.buffers = buffers;
     this.pages = pages;
     this.#index = manifestIndexes.get(manifest) ?? { runs: new Map(), removals: new Map(manifest.removals) };
     manifestIndexes.set(manifest, this.#index);
@@ -45,16 +45,16 @@ export class StoreView {
    * Returns the rank (the number of the flush) at which a device was last removed. It is `Infinity` if the removal is
    * not flushed yet, and 0 if no table still has data from before a removal of the device.
    */
-  readonly removalOf: RemovalOf = (device) => {
-    return this.fresh.some(({ removed }) => removed.has(device)) ? Infinity : (this.#index.removals.get(device) ?? 0);
+  readonly removalOf: RemovalRankOf = (device) => {
+    return this.buffers.some(({ removed }) => removed.has(device)) ? Infinity : (this.#index.removals.get(device) ?? 0);
   };
 
   /** Returns the buffers whose data for this device was not voided by a later removal. */
-  freshOf(device: string): readonly FreshData[] {
-    return this.fresh.slice(
+  validBuffersOf(device: string): readonly FreshData[] {
+    return this.buffers.slice(
       Math.max(
         0,
-        this.fresh.findLastIndex(({ removed }) => removed.has(device)),
+        this.buffers.findLastIndex(({ removed }) => removed.has(device)),
       ),
     );
   }
@@ -69,7 +69,9 @@ export class StoreView {
     const hasLateReadings = ({ space, shelf, first, last }: Table): boolean =>
       space === 'readings' && shelf === 'young' && first.day < endDay && last.day >= firstDay;
     if (firstDay >= endDay) return false;
-    return this.fresh.some((data) => data.hasReadings(firstDay, endDay)) || this.manifest.tables.some(hasLateReadings);
+    return (
+      this.buffers.some((data) => data.hasReadings(firstDay, endDay)) || this.manifest.tables.some(hasLateReadings)
+    );
   }
 
   /** Opens a cursor for each run that may have a day between `firstDay` and the end of the range, oldest run first. */
@@ -87,18 +89,18 @@ export class StoreView {
   /**
    * Returns the layers of readings for a key. If a device has very few readings in a day, they are stored only inside
    * its hourly summaries, and their block is just a reference to those. A caller that visits many keys passes its
-   * cursors over the summaries as `summarized`, so that they are read ahead.
+   * cursors over the summaries as `summaryCursors`, so that they are read ahead.
    */
   readingLayers(
     cursors: readonly RunCursor[],
     key: BlockKey,
     properties?: readonly string[],
-    summarized?: readonly RunCursor[],
+    summaryCursors?: readonly RunCursor[],
   ): Promise<Layer<Column>[]> {
     return findLayers(cursors, key, {
       removalOf: this.removalOf,
       decode: (bytes) =>
-        isReference(bytes) ? this.#readFromHours(key, properties, summarized) : decodeReadings(bytes, properties),
+        isReference(bytes) ? this.#readFromHours(key, properties, summaryCursors) : decodeReadings(bytes, properties),
     });
   }
 
@@ -110,10 +112,10 @@ export class StoreView {
   async #readFromHours(
     key: BlockKey,
     properties: readonly string[] | undefined,
-    summarized = this.cursors('hours', 'hours', key.day, { ...wholeRun, last: key }),
+    summaryCursors = this.cursors('hours', 'hours', key.day, { ...wholeRun, last: key }),
   ): Promise<readonly Column[]> {
-    const block = await this.findHours(summarized, key);
-    return block !== undefined && isComplete(block.bytes) ? completeHoursToColumns(block.bytes, properties) : [];
+    const block = await this.findHours(summaryCursors, key);
+    return block !== undefined && hasAllReadings(block.bytes) ? completeHoursToColumns(block.bytes, properties) : [];
   }
 
   entryLayers(cursors: readonly RunCursor[], key: BlockKey, space: Space): Promise<Layer<HistoryEntry>[]> {

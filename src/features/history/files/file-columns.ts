@@ -67,7 +67,7 @@ export function findColumns(
 ): readonly FileColumn[] {
   const head = { ...originalHead, titles: renameTitles(originalHead.titles, rename) };
   // If a row describes an interval, only one column gives its time. The other bounds of the interval are skipped.
-  const { time, clock: timeOfDay, ends } = findTimeColumns(head, timeColumn);
+  const { time, timeOfDay, intervalBounds: ends } = findTimeColumns(head, timeColumn);
   const hasEntities = head.titles[time] === 'last_changed' && head.titles.includes('entity_id');
   const isInflux = isInfluxHeader(originalHead.titles);
   // An InfluxDB export names the property in `_field`, unless it has a `property` column.

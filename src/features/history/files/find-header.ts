@@ -2,7 +2,14 @@ import type { Options } from 'csv-parse';
 import { parse } from 'csv-parse/sync';
 import { isDateCell } from '../../../config/table-dates.js';
 import type { FileOptions } from './file-options.js';
-import { findClockCell, isNumericTime, isTimeTitle, soundsLikeTime, type TableHead, toKey } from './time-columns.js';
+import {
+  findTimeOfDayInCell,
+  isNumericTime,
+  isTimeTitle,
+  soundsLikeTime,
+  type TableHead,
+  toKey,
+} from './time-columns.js';
 
 /** The header of a CSV file. */
 export interface Header extends TableHead {
@@ -94,7 +101,7 @@ function byTitle(isTime: (title: string) => boolean): (rows: Rows) => number {
 
 /** A line with a date or a time, such as `Time,12:00`, is not a header but metadata of the export. */
 function canBeHeader(cells: readonly string[]): boolean {
-  return cells.length > 1 && !cells.some((cell) => isDateCell(cell) || findClockCell(cell) !== undefined);
+  return cells.length > 1 && !cells.some((cell) => isDateCell(cell) || findTimeOfDayInCell(cell) !== undefined);
 }
 
 /**

@@ -28,32 +28,34 @@ const comparedMax = 200_000;
  */
 export async function openTable(table: Table, options: FileOptions): Promise<ReadingsFile> {
   const reader = new RowReader(table, options);
-  const visit = async (onRow: (row: TableRow) => void): Promise<void> => {
+  const survey = async (onRow: (row: TableRow) => void): Promise<void> => {
     for await (const items of table.read('survey')) {
       for (const item of items) if ('cells' in item) onRow(item);
       options.onSurvey?.(items.at(-1)?.line ?? 0);
     }
   };
-  let order = new RowOrder(reader, table.columns);
-  await visit((row) => {
+  let checker = new RowTimeChecker(reader, table.columns);
+  await survey((row) => {
     reader.learn(row);
-    if (!reader.times.dependsOnFile) order.add(row);
+    if (!reader.times.dependsOnFile) checker.add(row);
   });
   // Some times can only be parsed once the whole file has been seen: whether 03/04 is in March or in April depends on
   // the other dates. The rows of such a file are compared in a second survey.
   if (reader.times.dependsOnFile) {
-    reader.times.checkOrder();
-    order = new RowOrder(reader, table.columns);
-    await visit((row) => order.add(row));
+    reader.times.checkDateOrder();
+    checker = new RowTimeChecker(reader, table.columns);
+    await survey((row) => checker.add(row));
   }
-  order.skipped.check();
+  checker.skipped.check();
   const hasStandardTimeTitle = table.columns.some(({ role, title }) => role === 'time' && isTimeTitle(title));
-  if (!hasStandardTimeTitle && (options.timeColumn ?? []).length === 0) order.checkDuplicates();
-  const hours = order.hours.resolve(options.repeatedHour);
+  if (!hasStandardTimeTitle && (options.timeColumn ?? []).length === 0) checker.checkDuplicates();
+  const hourByLine = checker.repeatedHours.resolve(options.repeatedHour);
   const repeated =
-    hours.size === 0 ? [] : [`${hours.size} rows are in an hour that the clocks repeat, and go by their order`];
-  const notes = [...order.describe(), ...repeated, ...reader.values.describe()];
-  return { columns: table.columns, notes, rows: readRows(table, reader, hours) };
+    hourByLine.size === 0
+      ? []
+      : [`${hourByLine.size} rows are in an hour that the clocks repeat, and go by their order`];
+  const notes = [...checker.describe(), ...repeated, ...reader.values.describe()];
+  return { columns: table.columns, notes, rows: readRows(table, reader, hourByLine) };
 }
 
 async function* readRows(
@@ -70,8 +72,8 @@ async function* readRows(
  * Compares the times of the rows of each series (a device, or one of its properties), to find duplicates and to resolve
  * the repeated hour of daylight saving time.
  */
-class RowOrder {
-  readonly hours = new RepeatedHours();
+class RowTimeChecker {
+  readonly repeatedHours = new RepeatedHours();
   readonly skipped: SkippedColumns;
   readonly #reader: RowReader;
   /** Hash of the last row for each series and time. */
@@ -92,7 +94,7 @@ class RowOrder {
     // A row has two `timesMs` in the repeated hour. `clockMs` is its local time, and is undefined if it has a UTC
     // offset.
     const { series, timesMs, clockMs } = found;
-    if (clockMs !== undefined) this.hours.add(series, { line, clockMs }, timesMs.length > 1);
+    if (clockMs !== undefined) this.repeatedHours.add(series, { line, clockMs }, timesMs.length > 1);
     if (timesMs.length === 1) this.skipped.add(`${timesMs[0]} ${series}`, row);
     if (timesMs.length > 1 || this.#hashes.size + this.#duplicateCount >= comparedMax) return;
     this.#first ??= row;

@@ -30,14 +30,14 @@ const propertiesPerNoteMax = 20;
 /** Statistics on the cells of one property. */
 interface Tally {
   numbers: number;
-  texts: number;
+  strings: number;
   /**
    * Whether the property has an integer below 1000, such as `980`. Next to it, `1.250` may well mean 1250. Without one,
    * the file probably comes from a program that always writes three decimals, and `1.250` is read as 1.25.
    */
-  hasWhole: boolean;
+  hasSmallInteger: boolean;
   /** The first number whose separator is ambiguous, such as `1.250` or `1,250`. */
-  grouped?: string;
+  firstAmbiguous?: string;
   /** The unit of the first non-numeric cell, if that cell is like `950 W`. */
   unit?: string | undefined;
 }
@@ -73,16 +73,16 @@ export class ValueReader {
   }
 
   #count(path: string, cell: string): void {
-    const tally: Tally = this.#tallies.get(path) ?? { numbers: 0, texts: 0, hasWhole: false };
+    const tally: Tally = this.#tallies.get(path) ?? { numbers: 0, strings: 0, hasSmallInteger: false };
     if (this.#tallies.size < propertiesMax) this.#tallies.set(path, tally);
     const text = withoutSymbol(cell);
     if (this.#numbers.learn(path, text)) tally.numbers += 1;
     else if (!isBadNumber(cell)) {
-      if (tally.texts === 0) tally.unit = splitUnit(cell)[1];
-      tally.texts += 1;
+      if (tally.strings === 0) tally.unit = splitUnit(cell)[1];
+      tally.strings += 1;
     }
-    tally.hasWhole ||= /^[+-]?\d{1,3}$/.test(text);
-    if (/^[+-]?[1-9]\d{0,2}[.,]\d{3}$/.test(text)) tally.grouped ??= text;
+    tally.hasSmallInteger ||= /^[+-]?\d{1,3}$/.test(text);
+    if (/^[+-]?[1-9]\d{0,2}[.,]\d{3}$/.test(text)) tally.firstAmbiguous ??= text;
   }
 
   /** Parses a cell. Returns `undefined` if it has no value. Throws `invalid-value`. */
@@ -92,9 +92,9 @@ export class ValueReader {
     if (type === '' && cell.startsWith("'")) return unprotectText(cell);
     const text = unprotectText(cell).trim();
     if (isMissing(text)) return undefined;
-    if (type === '') return findBoolean(text) ?? this.#findInUnit(path, text) ?? this.#readUntyped(path, text);
+    if (type === '') return findBoolean(text) ?? this.#convertToTargetUnit(path, text) ?? this.#readUntyped(path, text);
     if (type !== 'number') return readTyped(text, type);
-    return this.#findInUnit(path, text) ?? Number(this.#findNumber(path, text) ?? this.#refuse(text));
+    return this.#convertToTargetUnit(path, text) ?? Number(this.#findNumber(path, text) ?? this.#refuse(text));
   }
 
   /** Yields notes on how values are interpreted, wherever the user might expect something else. */
@@ -102,9 +102,9 @@ export class ValueReader {
     if (this.#numbers.hasComma) yield 'numbers: with a decimal comma';
     const tallies = [...this.#tallies];
     yield* tallies
-      .flatMap(([path, { grouped = '' }]) => this.#describeGrouped(path, grouped))
+      .flatMap(([path, { firstAmbiguous: grouped = '' }]) => this.#describeAmbiguous(path, grouped))
       .slice(0, propertiesPerNoteMax);
-    const stringPaths = tallies.filter(([, tally]) => tally.texts > tally.numbers).map(([path]) => path);
+    const stringPaths = tallies.filter(([, tally]) => tally.strings > tally.numbers).map(([path]) => path);
     if (stringPaths.length > 0) {
       yield `stored as text: ${stringPaths.slice(0, propertiesPerNoteMax).join(', ')}${stringPaths.length > propertiesPerNoteMax ? ', …' : ''}`;
     }
@@ -117,7 +117,7 @@ export class ValueReader {
     }
   }
 
-  #findInUnit(path: string, text: string): number | undefined {
+  #convertToTargetUnit(path: string, text: string): number | undefined {
     const target = this.#units.get(path);
     if (target === undefined) return undefined;
     const [number, unit] = splitUnit(text);
@@ -127,7 +127,7 @@ export class ValueReader {
     return value;
   }
 
-  #describeGrouped(path: string, text: string): readonly string[] {
+  #describeAmbiguous(path: string, text: string): readonly string[] {
     const [plain = text, alternative] = this.#numbers.read(path, text);
     if (alternative === undefined) return plain === text ? [] : [`${path}: ${text} is ${Number(plain)}`];
     if (!this.#assumesPoint(path, text)) return [];
@@ -141,7 +141,7 @@ export class ValueReader {
     const plain = isIdentifier ? undefined : this.#findNumber(path, text);
     if (plain !== undefined) return /^-?\d{16,}$/.test(plain) ? BigInt(plain) : Number(plain);
     if (!isIdentifier && isBadNumber(text)) this.#refuse(text);
-    const { numbers = 0, texts = 0 } = this.#tallies.get(path) ?? {};
+    const { numbers = 0, strings: texts = 0 } = this.#tallies.get(path) ?? {};
     // A few strings among numbers are more likely mistakes than a change of type.
     if (numbers < Math.max(1, texts)) return text;
     if (missingAmongNumbers.test(text)) return undefined;
@@ -157,12 +157,12 @@ export class ValueReader {
   }
 
   #assumesPoint(path: string, text: string): boolean {
-    return text.includes('.') && !this.#numbers.hasComma && this.#tallies.get(path)?.hasWhole === false;
+    return text.includes('.') && !this.#numbers.hasComma && this.#tallies.get(path)?.hasSmallInteger === false;
   }
 
   #refuse(text: string): never {
-    // `given` is the decimal separator that the user has specified.
-    const example = `1234${this.#hints.given ?? '.'}5`;
+    // `decimalSeparator` is the decimal separator that the user has specified.
+    const example = `1234${this.#hints.decimalSeparator ?? '.'}5`;
     throw invalid(`${describeGiven(text)} is no plain number: write it as ${example}; a string begins with '`);
   }
 }

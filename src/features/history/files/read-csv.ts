@@ -21,7 +21,7 @@ export interface CsvSource {
    * For a converted workbook, the values of its numeric cells. They always use a decimal point, so they say nothing
    * about the number format of its text cells.
    */
-  readonly exact?: ReadonlySet<string>;
+  readonly numericCells?: ReadonlySet<string>;
 }
 
 interface CsvRow {
@@ -38,7 +38,7 @@ const rowLengthMax = 4_000_000;
  * unreadable.
  */
 export async function readCsv(source: CsvSource, options: FileOptions): Promise<ReadingsFile> {
-  const { exact, surveyLength = Infinity } = source;
+  const { numericCells, surveyLength = Infinity } = source;
   let [head, lines] = ['', 0];
   for await (const text of decodeText(source.read('survey'))) {
     [head, lines] = [head + text, lines + countLineEnds(text)];
@@ -54,8 +54,8 @@ export async function readCsv(source: CsvSource, options: FileOptions): Promise<
   const columns = findColumns(header, options, unprotectText);
   const read = (pass: Pass): AsyncIterable<readonly TableItem[]> =>
     readRows(decodeText(source.read(pass)), header, pass === 'last' ? Infinity : surveyLength);
-  const delimiter = exact === undefined ? header.delimiter : undefined;
-  const file = await openTable({ columns, format: 'csv', delimiter, exact, read }, options);
+  const delimiter = numericCells === undefined ? header.delimiter : undefined;
+  const file = await openTable({ columns, format: 'csv', delimiter, numericCellValues: numericCells, read }, options);
   return header.lines > 1 ? { ...file, notes: [`the rows begin below line ${header.lines}`, ...file.notes] } : file;
 }
 

@@ -59,11 +59,11 @@ export class RowReader {
   #dataLine = Infinity;
 
   /** Throws `invalid-value` or `invalid-options`. */
-  constructor({ columns, format, delimiter, exact }: TableLayout, options: FileOptions) {
+  constructor({ columns, format, delimiter, numericCellValues: exact }: TableLayout, options: FileOptions) {
     const decimalPoint = options.decimalPoint === true ? '.' : undefined;
     this.times = new TimeReader(columns, options);
     this.values = new ValueReader(
-      { delimiter, exact, given: options.decimalComma === true ? ',' : decimalPoint },
+      { delimiter, numericCellValues: exact, decimalSeparator: options.decimalComma === true ? ',' : decimalPoint },
       options.unit,
     );
     this.#columns = columns;
@@ -191,7 +191,7 @@ export class RowReader {
     if (typeof cell === 'number' || typeof cell === 'bigint' || typeof cell === 'boolean') return [[path, cell]];
     if (typeof cell !== 'string') {
       // A nested Parquet value becomes one reading for each leaf. `cell` is a temporary root, which `path` replaces.
-      const { properties, why } = flattenReadings({ cell });
+      const { properties, dropReason: why } = flattenReadings({ cell });
       if (why !== undefined) throw invalid(`${path}: ${why}`);
       return Object.entries(properties).map(([nestedPath, value]) => [path + nestedPath.slice('cell'.length), value]);
     }

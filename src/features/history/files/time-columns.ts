@@ -16,9 +16,9 @@ export interface TableHead {
 export interface TimeColumns {
   readonly time: number;
   /** The time-of-day column, if `time` has only the date. */
-  readonly clock: number | undefined;
+  readonly timeOfDay: number | undefined;
   /** Other columns with interval bounds, which must not be imported as readings. */
-  readonly ends: readonly number[];
+  readonly intervalBounds: readonly number[];
 }
 
 const startWord = /start|begin|\b(?:from|von|van|od)\b/i;
@@ -45,7 +45,7 @@ export function toKey(title: string): string {
  * Returns the time of day in a cell that has no real date. Excel stores such a time with the first day of its calendar,
  * which is 1899-12-30 or 1904-01-01, and stores 24:00 as midnight of the next day.
  */
-export function findClockCell(cell: string): string | undefined {
+export function findTimeOfDayInCell(cell: string): string | undefined {
   if (/^(?:1899-12-31|1904-01-02)T00:00:00\.000$/.test(cell)) return '24:00';
   return findTimeOfDay(cell.replace(/^(?:1899-12-30|1904-01-01)T/, ''));
 }
@@ -66,33 +66,36 @@ export function isNumericTime(cell: string): boolean {
  */
 export function findTimeColumns(head: TableHead, named: readonly string[] = []): TimeColumns {
   const { titles } = head;
-  const clocks = findColumnsMatching(head, (cell) => findClockCell(cell) !== undefined);
-  const dates = findColumnsMatching(head, isDateCell).filter((at) => !clocks.includes(at));
+  const timesOfDay = findColumnsMatching(head, (cell) => findTimeOfDayInCell(cell) !== undefined);
+  const dates = findColumnsMatching(head, isDateCell).filter((at) => !timesOfDay.includes(at));
   const chosen = named.map((name) => findNamed(titles, name));
-  const timeOfDayColumns = new Set([...clocks, ...findColumnsMatching(head, isHour)]);
+  const timeOfDayColumns = new Set([...timesOfDay, ...findColumnsMatching(head, isHour)]);
   // The user may name a date and a time-of-day column in either order. Sort the date first.
   const [first, second] = chosen.toSorted(
     (one, other) => Number(timeOfDayColumns.has(one)) - Number(timeOfDayColumns.has(other)),
   );
   const time =
-    first !== undefined && !clocks.includes(first) ? first : chooseOne(titles, findCandidates(head, dates, clocks));
+    first !== undefined && !timesOfDay.includes(first)
+      ? first
+      : chooseOne(titles, findCandidates(head, dates, timesOfDay));
   const hasStandardTitle = isTimeTitle(titles[time] ?? '');
   // The time column has only dates if its cells have neither a time of day other than midnight nor an epoch timestamp.
   const isDateOnly = findColumnsMatching(head, (cell) => !/:|\d{9}/.test(cell.replace(midnight, ''))).includes(time);
-  const clockCandidates = isDateOnly
-    ? clocks.filter((at) => (hasStandardTitle ? isTimeTitle : isBoundOrTime)(titles[at] ?? ''))
+  const timeOfDayCandidates = isDateOnly
+    ? timesOfDay.filter((at) => (hasStandardTitle ? isTimeTitle : isBoundOrTime)(titles[at] ?? ''))
     : [];
-  const namedClock = first === time ? second : first;
-  const clock = namedClock ?? (clockCandidates.length > 0 ? chooseOne(titles, clockCandidates) : undefined);
-  const ends = hasStandardTitle ? [] : [...dates, ...clocks].filter((at) => isBound(titles[at] ?? ''));
-  return { time, clock, ends };
+  const namedTimeOfDay = first === time ? second : first;
+  const timeOfDay =
+    namedTimeOfDay ?? (timeOfDayCandidates.length > 0 ? chooseOne(titles, timeOfDayCandidates) : undefined);
+  const intervalBounds = hasStandardTitle ? [] : [...dates, ...timesOfDay].filter((at) => isBound(titles[at] ?? ''));
+  return { time, timeOfDay, intervalBounds };
 }
 
 /** Matches the midnight that spreadsheets and databases append to a date without a time of day. */
 export const midnight = /[T ]0?0:00(?::00(?:\.0+)?)?$/;
 
-function findCandidates(head: TableHead, dates: readonly number[], clocks: readonly number[]): readonly number[] {
-  const titled = head.titles.flatMap((title, at) => (isTimeTitle(title) && !clocks.includes(at) ? [at] : []));
+function findCandidates(head: TableHead, dates: readonly number[], timesOfDay: readonly number[]): readonly number[] {
+  const titled = head.titles.flatMap((title, at) => (isTimeTitle(title) && !timesOfDay.includes(at) ? [at] : []));
   const numericTimes = findColumnsMatching(head, isNumericTime).filter((at) => soundsLikeTime(head.titles[at] ?? ''));
   const epochs = numericTimes.filter((at) => head.sample.some((cells) => /^\d{9}/.test(cells[at] ?? '')));
   // A column with a title such as `time` is preferred even if its cells are invalid, so that the user gets an error

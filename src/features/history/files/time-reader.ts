@@ -7,7 +7,7 @@ import { findDateMs, findWrittenTime, openZone } from '../query/time-text.js';
 import { type FileColumn, invalid } from './file-columns.js';
 import { cellToText } from './read-cells.js';
 import type { FileOptions } from './file-options.js';
-import { findClockCell, isHour, midnight } from './time-columns.js';
+import { findTimeOfDayInCell, isHour, midnight } from './time-columns.js';
 import { toAbbreviatedTime } from './zone-abbreviations.js';
 
 export interface RowTime {
@@ -47,7 +47,7 @@ export class TimeReader {
   readonly #options: FileOptions;
   readonly #timeIndex: number;
   /** The index of the separate time-of-day column, or -1 if there is none. */
-  readonly #clockIndex: number;
+  readonly #timeOfDayIndex: number;
   /** True if the column title ends in `ms`, so that numeric times are always milliseconds. */
   readonly #isMs: boolean;
   readonly #dates: DateColumn;
@@ -70,7 +70,7 @@ export class TimeReader {
     const optionZone = zone === undefined ? undefined : { name: zone, offsetAt: cacheByDay(openZone(zone)) };
     this.#options = options;
     this.#timeIndex = columns.findIndex(({ role }) => role === 'time');
-    this.#clockIndex = columns.findIndex(({ role }) => role === 'time of day');
+    this.#timeOfDayIndex = columns.findIndex(({ role }) => role === 'time of day');
     const title = columns[this.#timeIndex]?.title ?? '';
     this.#isMs = /ms$/i.test(title);
     this.#hasEpoch = this.#isMs;
@@ -78,7 +78,7 @@ export class TimeReader {
     this.#epochDay = countsDays ? epochDays[format] : undefined;
     this.#zone = chooseZone(
       optionZone,
-      findTitleZone(columns[this.#clockIndex]) ?? findTitleZone(columns[this.#timeIndex]),
+      findTitleZone(columns[this.#timeOfDayIndex]) ?? findTitleZone(columns[this.#timeIndex]),
     );
   }
 
@@ -102,25 +102,25 @@ export class TimeReader {
     else if (/^\d{4}\D/.test(text)) this.#hasYearFirst = true;
     else this.#dates.learn(text);
     if (this.#options.timeColumn?.length !== 2) return;
-    const clock = cellToText(cells[this.#clockIndex]).trim();
-    if (isHour(clock)) this.#bareHours.add(Number(clock));
-    else this.#hasNonHourNumbers ||= /\d/.test(clock);
+    const timeOfDay = cellToText(cells[this.#timeOfDayIndex]).trim();
+    if (isHour(timeOfDay)) this.#bareHours.add(Number(timeOfDay));
+    else this.#hasNonHourNumbers ||= /\d/.test(timeOfDay);
   }
 
   /**
    * Throws `invalid-value` if the file does not reveal whether the day or the month comes first. It does not throw if
    * the file also has unambiguous formats, such as ISO dates: only the ambiguous rows are then rejected, by `read`.
    */
-  checkOrder(): void {
+  checkDateOrder(): void {
     if (!this.#hasYearFirst && !this.#hasEpoch) this.#dates.findIso(this.#dates.example ?? '', orderRemedy);
   }
 
   /** Returns the time of a row as written in the file. */
   toText(cells: readonly unknown[]): string {
     const date = cellToText(cells[this.#timeIndex]).trim();
-    if (this.#clockIndex < 0 || date === '') return date;
-    const clock = cellToText(cells[this.#clockIndex]).trim();
-    return `${date.replace(midnight, '')} ${findClockCell(this.#hasHours ? `${clock}:00` : clock) ?? clock}`;
+    if (this.#timeOfDayIndex < 0 || date === '') return date;
+    const clock = cellToText(cells[this.#timeOfDayIndex]).trim();
+    return `${date.replace(midnight, '')} ${findTimeOfDayInCell(this.#hasHours ? `${clock}:00` : clock) ?? clock}`;
   }
 
   /** Parses the time of a row. Throws `invalid-value`. */

@@ -18,12 +18,12 @@ export interface Readings {
   /** Number of values that cannot be stored. */
   dropped: number;
   /** Why the first of the dropped values cannot be stored. */
-  why: string | undefined;
+  dropReason: string | undefined;
 }
 
 /** Flattens a report. Nested objects become dotted paths, arrays become JSON strings, and `null` is omitted. */
 export function flattenReadings(fields: Fields): Readings {
-  const readings: Readings = { properties: {}, count: 0, dropped: 0, why: undefined };
+  const readings: Readings = { properties: {}, count: 0, dropped: 0, dropReason: undefined };
   addFields(readings, '', fields);
   return readings;
 }
@@ -58,7 +58,7 @@ function checkAndCacheKey(key: string): boolean {
 
 /** Like `flattenReadings`, for one value whose path is known to be storable. */
 export function flattenPath(path: string, value: object | null): Readings {
-  const readings: Readings = { properties: {}, count: 0, dropped: 0, why: undefined };
+  const readings: Readings = { properties: {}, count: 0, dropped: 0, dropReason: undefined };
   if (hasFields(value)) addFields(readings, `${path}.`, value);
   else if (value !== null) addValue(readings, path, value);
   return readings;
@@ -101,7 +101,7 @@ function toValue(value: unknown): HistoryValue {
 
 function drop(readings: Readings, reason: string): void {
   readings.dropped += 1;
-  readings.why ??= reason;
+  readings.dropReason ??= reason;
 }
 
 const tooManyReason = `a report has more than ${readingLimits.readingsMax} readings`;

@@ -10,7 +10,7 @@ import { hasFields } from '../../../base/value-paths.js';
 import { goodValues } from '../../devices/api/device-names.js';
 import type { HistoryEntry, HistoryEntryKind, HistoryPoint } from '../api.js';
 import { flattenReadings, isFlat } from './flatten-readings.js';
-import type { OwnTimes } from './own-times.js';
+import type { TimestampAssigner } from './own-times.js';
 import {
   findStorableJson,
   isStorablePath,
@@ -73,11 +73,15 @@ export class HistoryIntake {
   }
 
   /**
-   * Converts an event, whose value may be anything that the bus can carry. If the event has no timestamp, `times`
+   * Converts an event, whose value may be anything that the bus can carry. If the event has no timestamp, `timeAssigner`
    * assigns one that does not collide with earlier events. `hasDevice` returns false for a device that another
    * partition of the history stores, whose events are skipped.
    */
-  take(event: RecordedEvent, times?: OwnTimes, hasDevice?: (device: string) => boolean): EventRows {
+  eventToRows(
+    event: RecordedEvent,
+    timeAssigner?: TimestampAssigner,
+    hasDevice?: (device: string) => boolean,
+  ): EventRows {
     const { topic, value } = event;
     const meaning = this.#parsedTopics.get(topic) ?? this.#parseAndCacheTopic(topic);
     if (meaning === undefined) return this.#drop(topic, 'its topic names no device of this history');
@@ -93,7 +97,9 @@ export class HistoryIntake {
       kind === 'report'
         ? this.#convertReport(topic, device, timeMs, value)
         : this.#convertEntry(topic, { ...meaning, kind }, timeMs, value);
-    return reportedTime === undefined && times !== undefined ? this.#assignTime(rows, event, times) : rows;
+    return reportedTime === undefined && timeAssigner !== undefined
+      ? this.#assignTime(rows, event, timeAssigner)
+      : rows;
   }
 
   #belongsToOtherHistory({ product }: TopicMeaning): boolean {
@@ -110,7 +116,11 @@ export class HistoryIntake {
     }
   }
 
-  #assignTime({ points, entries }: EventRows, { topic, recordId }: RecordedEvent, times: OwnTimes): EventRows {
+  #assignTime(
+    { points, entries }: EventRows,
+    { topic, recordId }: RecordedEvent,
+    timeAssigner: TimestampAssigner,
+  ): EventRows {
     const first = points[0] ?? entries[0];
     if (first === undefined) return noRows;
     // Times must be unique within each series. A series is one property of a device, or all its entries of one kind,
@@ -118,7 +128,7 @@ export class HistoryIntake {
     // property and `!` before a kind, so that two different series never get the same name.
     const names = 'kind' in first ? [`!${first.kind}`] : Object.keys(first.properties).map((path) => `.${path}`);
     const series = names.map((name) => `${first.device.length} ${first.device}${name}`);
-    const { timeMs, isFree } = times.take(series, first.timeMs, recordId);
+    const { timeMs, isUnique: isFree } = timeAssigner.assign(series, first.timeMs, recordId);
     if (!isFree) this.#options.onDrop(topic, series.length, burstTooLongReason);
     return {
       points: points.map(({ device, properties }) => ({ device, timeMs, properties })),
@@ -137,8 +147,10 @@ export class HistoryIntake {
     if (typeof name !== 'string' || !isStorablePath(name)) {
       return this.#drop(topic, `its name is not a string of 1 to ${readingLimits.pathLengthMax} characters`);
     }
-    const stored = toEntryValue(valueOf(kind, value), kind !== 'event');
-    if (stored.isCut) this.#drop(topic, `its value has more than ${readingLimits.textBytesMax} bytes, and is omitted`);
+    const stored = toEntryValue(extractEntryValue(kind, value), kind !== 'event');
+    if (stored.isTruncated) {
+      this.#drop(topic, `its value has more than ${readingLimits.textBytesMax} bytes, and is omitted`);
+    }
     return { points: emptyList, entries: [{ device, timeMs, kind, name, value: stored.value }] };
   }
 
@@ -151,7 +163,7 @@ export class HistoryIntake {
     }
     if (isTooHeavy(reported)) return this.#drop(topic, tooHeavyMessage);
     // A report's `quality` can mark single values as bad or stale. Only the other values are stored.
-    const { properties, count, dropped, why } = flattenReadings(goodValues(reported, quality));
+    const { properties, count, dropped, dropReason: why } = flattenReadings(goodValues(reported, quality));
     if (why !== undefined) this.#options.onDrop(topic, dropped, why);
     return count === 0 ? noRows : { points: [{ device, timeMs, properties }], entries: emptyList };
   }
@@ -188,7 +200,7 @@ function toTimeMs(time: unknown): number {
   return isNumeric ? Number(time) : Number.NaN;
 }
 
-function valueOf(kind: HistoryEntryKind, value: Readonly<Record<string, unknown>>): unknown {
+function extractEntryValue(kind: HistoryEntryKind, value: Readonly<Record<string, unknown>>): unknown {
   if (kind === 'event') return value['data'];
   if (kind !== 'connection') return value['value'];
   const [node, clientId, remote, reason] = ['node', 'clientId', 'remote', 'reason'].map((name) =>
@@ -202,7 +214,7 @@ interface EntryValue {
   /** A JSON value. Long integers are strings. */
   readonly value: unknown;
   /** True if the value was too large, and some or all of it is omitted. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 /** The fields of commands and alarms that come from outside, and can be of any size. */
@@ -214,11 +226,11 @@ const unboundedFields: ReadonlySet<string> = new Set(['input', 'output', 'value'
  */
 function toEntryValue(original: unknown, keepsMetadata: boolean): EntryValue {
   const text = findStorableJson(original);
-  if (text !== undefined) return { value: JSON.parse(text), isCut: false };
+  if (text !== undefined) return { value: JSON.parse(text), isTruncated: false };
   const fields = keepsMetadata && hasFields(original) ? original : {};
   // More fields than this cannot fit within the limit.
   const names = Object.keys(fields).slice(0, readingLimits.textBytesMax / 4);
   const metadata = names.filter((name) => !unboundedFields.has(name)).map((name) => [name, fields[name]]);
   const metadataJson = findStorableJson({ ...Object.fromEntries(metadata), omitted: true });
-  return { value: metadataJson === undefined ? { omitted: true } : JSON.parse(metadataJson), isCut: true };
+  return { value: metadataJson === undefined ? { omitted: true } : JSON.parse(metadataJson), isTruncated: true };
 }

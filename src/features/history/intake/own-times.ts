@@ -20,10 +20,10 @@ const savedMax = 1000;
 const idsMax = 100_000;
 
 /** The time assigned to an event that has none. */
-export interface OwnTime {
+export interface AssignedTime {
   readonly timeMs: number;
   /** False if the burst is too long, so that the event overwrites an earlier one. */
-  readonly isFree: boolean;
+  readonly isUnique: boolean;
 }
 
 /**
@@ -33,7 +33,7 @@ export interface OwnTime {
  * The times are deterministic given the sequence of records. The embedded store writes the result of `save` with each
  * commit of its files, so a reader that resumes from there assigns the same times again.
  */
-export class OwnTimes {
+export class TimestampAssigner {
   /** The last time assigned to each series, by the hash of its name. */
   readonly #lastTimeBySeries = new BoundedMap<number, number>(seriesMax);
   /** The time assigned to each recent record, by its id. */
@@ -49,9 +49,9 @@ export class OwnTimes {
    * Assigns a time. A `series` is the unit in which a later event would overwrite this one, such as a property of a
    * device. An event with a known `id` gets the same time as before.
    */
-  take(series: readonly string[], recordedMs: number, id?: string): OwnTime {
+  assign(series: readonly string[], recordedMs: number, id?: string): AssignedTime {
     const knownMs = id === undefined ? undefined : this.#timeByRecordId.get(id);
-    if (knownMs !== undefined) return { timeMs: knownMs, isFree: true };
+    if (knownMs !== undefined) return { timeMs: knownMs, isUnique: true };
     const endMs = recordedMs + aheadMaxMs;
     const hashes = series.map((one) => hashText(one));
     let firstUnusedMs = recordedMs;
@@ -65,7 +65,7 @@ export class OwnTimes {
     for (const hash of hashes) this.#lastTimeBySeries.set(hash, timeMs);
     if (id !== undefined) this.#timeByRecordId.set(id, timeMs);
     this.#recordedMs = recordedMs;
-    return { timeMs, isFree: timeMs === firstUnusedMs };
+    return { timeMs, isUnique: timeMs === firstUnusedMs };
   }
 
   /** Returns the series whose burst may continue. If there are too many, those that are furthest ahead are kept. */

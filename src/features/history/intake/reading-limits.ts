@@ -1,4 +1,4 @@
-import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../../base/heap-bytes.js';
 import { isWellFormed, utf8Length } from '../../../base/text.js';
 import { findShortJson } from '../../../io/codec/json-writer.js';
 import type { HistoryValue } from '../api.js';
@@ -58,7 +58,7 @@ export function findStorable(value: HistoryValue): HistoryValue | undefined {
 
 /** Whether properties take more than `heapBytesMax`. Stops measuring at that limit. */
 export function isTooHeavy(properties: unknown): boolean {
-  return toLiveBytes(properties, readingLimits.heapBytesMax, true) > readingLimits.heapBytesMax;
+  return estimateMutableBytes(properties, readingLimits.heapBytesMax, true) > readingLimits.heapBytesMax;
 }
 
 /** The error message for properties that fail `isTooHeavy`. */

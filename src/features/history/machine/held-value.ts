@@ -10,7 +10,7 @@ import { type Summary, valueToNumber } from './summary.js';
 export const heldMsMax: number = 64 * 24 * hourMs;
 
 /** The parameters of time-weighted aggregates. */
-export interface HeldPlan extends Periods {
+export interface TimeWeightedPlan extends Periods {
   /** The current time. No value holds beyond it. */
   readonly nowMs: number;
   /** The value whose duration `hoursInState` measures, as a string. Undefined means any non-zero value. */
@@ -30,12 +30,12 @@ export function isConstant({ count, numbers, min, max }: Summary): boolean {
  * `SeriesCalculator` feeds it summaries, which are the statistics (count, sum, extremes, first and last) of one or more
  * consecutive readings.
  */
-export class HeldValue {
-  readonly #plan: HeldPlan;
+export class TimeWeightedAggregator {
+  readonly #plan: TimeWeightedPlan;
   readonly #results: SeriesResults;
   #last: Summary | undefined;
 
-  constructor(plan: HeldPlan, results: SeriesResults) {
+  constructor(plan: TimeWeightedPlan, results: SeriesResults) {
     this.#plan = plan;
     this.#results = results;
   }
@@ -47,7 +47,7 @@ export class HeldValue {
     this.#last = summary;
     if (count === 1 || lastMs <= this.#plan.fromMs || firstMs >= this.#plan.toMs) return true;
     const mean = meanBeforeLast(summary);
-    this.#addSpan(firstMs, lastMs, mean, this.#estimateShare(summary, mean));
+    this.#addSpan(firstMs, lastMs, mean, this.#estimateStateFraction(summary, mean));
     // The result is also exact if all readings are strings and no `state` is queried, because they then add nothing.
     return isConstant(summary) || (summary.numbers === 0 && this.#plan.state === undefined);
   }
@@ -75,7 +75,7 @@ export class HeldValue {
    * Estimates the fraction of a summary's time that was spent in the queried state. For an on/off value, the mean is
    * the fraction of readings that are on. For other values, only the first and last are known.
    */
-  #estimateShare({ first, last, min, max }: Summary, mean: number | undefined): number {
+  #estimateStateFraction({ first, last, min, max }: Summary, mean: number | undefined): number {
     if (mean === undefined || min !== 0 || max !== 1) {
       return (this.#stateFractionOf(first) + this.#stateFractionOf(last)) / 2;
     }
@@ -85,9 +85,9 @@ export class HeldValue {
 
   /**
    * Adds a time span to the periods that it overlaps. `number` is the value during the span, or `undefined` for a
-   * string. `share` is the fraction of the span that was spent in the queried state.
+   * string. `stateFraction` is the fraction of the span that was spent in the queried state.
    */
-  #addSpan(fromMs: number, toMs: number, number: number | undefined, share: number): void {
+  #addSpan(fromMs: number, toMs: number, number: number | undefined, stateFraction: number): void {
     const plan = this.#plan;
     const { integral, hours, hoursInState, sumOfLast } = this.#results;
     const limitMs = Math.min(plan.toMs, plan.nowMs + 1);
@@ -96,7 +96,7 @@ export class HeldValue {
       const endMs = Math.min(plan.startsMs[period + 1] ?? limitMs, limitMs);
       const spanHours = (Math.min(endMs, toMs) - atMs) / hourMs;
       atMs = endMs;
-      hoursInState.add(period, share * spanHours);
+      hoursInState.add(period, stateFraction * spanHours);
       if (number === undefined) continue;
       integral.add(period, number * spanHours);
       hours.add(period, spanHours);

@@ -7,7 +7,7 @@
  * readings, and `numbers` the numeric ones. Its `increase` is a naive consumption that takes every fall for a restart
  * at 0.
  */
-import { advance, isNear, type Meter, undo } from '../api/machine/meter.js';
+import { applyReading, isNear, type Meter, undoWrongReadings } from '../api/machine/meter.js';
 import { hourMs } from './periods.js';
 import { type Amounts, periodOf, type Periods } from './series-results.js';
 import { falls, isRising, SteadyRun, stepsRemembered, sumFallen } from './steady-run.js';
@@ -25,8 +25,8 @@ const restartStepsMax = 100;
  * Computes the `increase` aggregate of one meter: its consumption in each period. `SeriesCalculator` feeds it single
  * readings and summaries in time order, including some from before and after the range.
  *
- * A fall can be noise, a restart at 0, or a wrong reading, and often only a later reading shows which. `advance` counts
- * each reading provisionally, and `undo` reports what has turned out to be wrong. That amount is subtracted from the
+ * A fall can be noise, a restart at 0, or a wrong reading, and often only a later reading shows which. `applyReading` counts
+ * each reading provisionally, and `undoWrongReadings` reports what has turned out to be wrong. That amount is subtracted from the
  * periods in which it was counted.
  *
  * Once the meter is steady (see `SteadyRun`), earlier readings no longer affect the result, so queries for adjacent
@@ -37,7 +37,7 @@ export class MeterCounter {
   readonly #increase: Amounts;
   readonly #run = new SteadyRun();
   /**
-   * State of the heuristics in `advance` and `undo`. It is undefined before the first number, and after
+   * State of the heuristics in `applyReading` and `undoWrongReadings`. It is undefined before the first number, and after
    * `replacedMarker`, the reading that marks the replacement of a meter. Its fields are:
    * - `from`: the baseline from which the next step is counted.
    * - `step` and `earlierStep`: the last two steps.
@@ -86,20 +86,20 @@ export class MeterCounter {
   }
 
   #addNumbers(summary: Summary): boolean {
-    const { count, numbers, firstNumber, lastNumber, firstMs, lastMs, increase } = summary;
+    const { count, numbers: numericCount, firstNumber, lastNumber, firstMs, lastMs, increase } = summary;
     const hasFallen = falls(summary);
     // The summary's own `increase` needs no correction for a boolean, or if its fall comes from a replaced meter. A
     // summary does not say that directly, so infer it: there is a string among the readings, which may be the marker,
     // and `increase` is below the last number. Had the fall been counted as a restart at 0, `increase` would be at
     // least that number.
-    if (isBooleanSeries(summary) || (hasFallen && count > numbers && increase < lastNumber)) {
-      this.#addAsStored(summary);
+    if (isBooleanSeries(summary) || (hasFallen && count > numericCount && increase < lastNumber)) {
+      this.#addNaiveIncrease(summary);
       return true;
     }
     if (hasFallen) this.#estimate(summary);
     else {
       this.#addReading(firstMs, firstNumber);
-      if (numbers > 1) this.#addReading(lastMs, lastNumber, numbers - 1);
+      if (numericCount > 1) this.#addReading(lastMs, lastNumber, numericCount - 1);
     }
     if (!isRising(summary)) this.#run.end();
     return !hasFallen;
@@ -112,10 +112,10 @@ export class MeterCounter {
    */
   #estimate(summary: Summary): void {
     const { firstNumber, lastNumber, min, max, firstMs, lastMs } = summary;
-    const isTooHighForRestart = staysHigh(summary, this.#meter);
-    if (!isTooHighForRestart && seemsToRestartOften(summary, this.#meter?.step)) return this.#addAsStored(summary);
+    const cannotHaveRestarted = staysHigh(summary, this.#meter);
+    if (!cannotHaveRestarted && seemsToRestartOften(summary, this.#meter?.step)) return this.#addNaiveIncrease(summary);
     this.#addReading(firstMs, firstNumber);
-    if (!isTooHighForRestart) this.#addReading(firstMs, max);
+    if (!cannotHaveRestarted) this.#addReading(firstMs, max);
     // If neither the first nor the last number is near the minimum, both may be spikes.
     else if ([firstNumber, lastNumber].every((end) => !isNear(Number(end), Number(min)))) {
       this.#addReading(firstMs, min);
@@ -124,7 +124,7 @@ export class MeterCounter {
   }
 
   /** Adds the stored `increase` of a summary without correcting it, and resets the fall detection. */
-  #addAsStored(summary: Summary): void {
+  #addNaiveIncrease(summary: Summary): void {
     const { firstMs, firstNumber, lastNumber, increase } = summary;
     const period = periodOf(this.#periods, firstMs);
     if (isBooleanSeries(summary) && this.#meter !== undefined) {
@@ -155,16 +155,16 @@ export class MeterCounter {
       this.#run.add(number);
       return this.#increase.add(period, 0);
     }
-    this.#resetIfSteady(meter, period, number);
+    this.#forgetPastIfSteady(meter, period, number);
     this.#run.add(number, count);
     const reading = Number(number);
-    const { total } = meter;
-    this.#increase.subtractLatest(undo(meter, reading));
-    // If `undo` has found that the last restart was only a wrong reading, it no longer counts as a high restart.
-    if (total !== meter.total && this.#isLastRestartHigh) this.#highRestarts -= 1;
-    // Follow the baseline if `undo` has rolled it back.
+    const { total: readingBeforeRestart } = meter;
+    this.#increase.subtractLatest(undoWrongReadings(meter, reading));
+    // If `undoWrongReadings` has found that the last restart was only a wrong reading, it no longer counts as a high restart.
+    if (readingBeforeRestart !== meter.total && this.#isLastRestartHigh) this.#highRestarts -= 1;
+    // Follow the baseline if `undoWrongReadings` has rolled it back.
     if (meter.from !== Number(this.#exactBaseline)) this.#exactBaseline = meter.from;
-    const consumption = advance(meter, reading);
+    const consumption = applyReading(meter, reading);
     const hasRisen = number >= this.#exactBaseline;
     this.#increase.add(period, hasRisen ? meterStep(this.#exactBaseline, number) : consumption);
     if (hasRisen || consumption !== 0) this.#exactBaseline = number;
@@ -172,9 +172,9 @@ export class MeterCounter {
     if (!hasRisen && consumption !== 0) this.#noteRestart(meter, period);
   }
 
-  #noteRestart({ from, step = 0 }: Meter, period: number): void {
+  #noteRestart({ from: firstReading, step: lastStep = 0 }: Meter, period: number): void {
     const isInRange = period >= 0 && period < this.#periods.startsMs.length;
-    this.#isLastRestartHigh = isInRange && step > 0 && from > restartStepsMax * step;
+    this.#isLastRestartHigh = isInRange && lastStep > 0 && firstReading > restartStepsMax * lastStep;
     this.#highRestarts += Number(this.#isLastRestartHigh);
   }
 
@@ -183,7 +183,7 @@ export class MeterCounter {
    * reading. Also notes whether that happened before or after the range: `period` is -1 for a time before it, and
    * equals the number of periods for a time after it.
    */
-  #resetIfSteady(meter: Meter, period: number, number: number | bigint): void {
+  #forgetPastIfSteady(meter: Meter, period: number, number: number | bigint): void {
     const { last } = this.#run;
     if (!this.#run.isSteadyAt(number)) {
       this.#steadySteps = 0;

@@ -1,6 +1,6 @@
 import type { HistoryAggregate } from '../api/history-data.js';
 import { percentiles } from './aggregate-cells.js';
-import { type HeldPlan, HeldValue, isConstant } from './held-value.js';
+import { type TimeWeightedPlan, TimeWeightedAggregator, isConstant } from './held-value.js';
 import { findAmbiguous, MeterCounter } from './meter-counter.js';
 import { periodOf, SeriesResults } from './series-results.js';
 import { startSummary, type Summary } from './summary.js';
@@ -11,25 +11,25 @@ export interface SeriesNeeds {
    * Whether the increase of a meter (a property that counts upwards) is needed, corrected for restarts and wrong
    * readings.
    */
-  readonly meter: boolean;
+  readonly increase: boolean;
   /**
    * Whether the value that is in effect over time is needed. That takes the last reading of each period, and the last
    * one before the range.
    */
-  readonly held: boolean;
+  readonly valueOverTime: boolean;
   /** Every change of the value within the periods. */
-  readonly changes: boolean;
+  readonly everyChange: boolean;
   /** The number of requested percentiles, which need all readings. */
-  readonly percentiles: number;
+  readonly percentileCount: number;
 }
 
 export function toNeeds(aggregates: readonly HistoryAggregate[]): SeriesNeeds {
   const changes = aggregates.some((name) => name === 'timeMean' || name === 'integral' || name === 'hoursInState');
   return {
-    meter: aggregates.includes('increase'),
-    held: changes || aggregates.includes('sumOfLast'),
-    changes,
-    percentiles: aggregates.filter((name) => name in percentiles).length,
+    increase: aggregates.includes('increase'),
+    valueOverTime: changes || aggregates.includes('sumOfLast'),
+    everyChange: changes,
+    percentileCount: aggregates.filter((name) => name in percentiles).length,
   };
 }
 
@@ -42,18 +42,18 @@ export function toNeeds(aggregates: readonly HistoryAggregate[]): SeriesNeeds {
  * and then calls `finish`.
  */
 export class SeriesCalculator {
-  readonly #plan: HeldPlan;
+  readonly #plan: TimeWeightedPlan;
   readonly #needs: SeriesNeeds;
   readonly #results = new SeriesResults();
   readonly #meter: MeterCounter | undefined;
-  readonly #timeWeighted: HeldValue | undefined;
+  readonly #timeWeighted: TimeWeightedAggregator | undefined;
   #isExact = true;
 
-  constructor(plan: HeldPlan, needs: SeriesNeeds) {
+  constructor(plan: TimeWeightedPlan, needs: SeriesNeeds) {
     this.#plan = plan;
     this.#needs = needs;
-    this.#meter = needs.meter ? new MeterCounter(plan, this.#results.increase) : undefined;
-    this.#timeWeighted = needs.held ? new HeldValue(plan, this.#results) : undefined;
+    this.#meter = needs.increase ? new MeterCounter(plan, this.#results.increase) : undefined;
+    this.#timeWeighted = needs.valueOverTime ? new TimeWeightedAggregator(plan, this.#results) : undefined;
   }
 
   /** False if a summary in the range was used where its single readings were needed. */
@@ -79,7 +79,7 @@ export class SeriesCalculator {
    * must be in time order.
    */
   findCoarse(summaries: readonly Summary[]): ReadonlySet<Summary> {
-    const { meter, changes, percentiles: percentileCount } = this.#needs;
+    const { increase: meter, everyChange: changes, percentileCount } = this.#needs;
     const coarse = meter ? findAmbiguous(summaries) : new Set<Summary>();
     for (const summary of summaries) {
       const spansPeriods = periodOf(this.#plan, summary.firstMs) !== periodOf(this.#plan, summary.lastMs);
@@ -103,8 +103,8 @@ export class SeriesCalculator {
       return this.add(startSummary(summary.lastMs, summary.last));
     }
     const isIncreaseExact = this.#meter?.add(summary) ?? true;
-    const isTimeWeightedExact = (this.#timeWeighted?.add(summary) ?? true) || !this.#needs.changes;
-    const arePercentilesExact = this.#needs.percentiles === 0 || this.#collectNumbers(summary);
+    const isTimeWeightedExact = (this.#timeWeighted?.add(summary) ?? true) || !this.#needs.everyChange;
+    const arePercentilesExact = this.#needs.percentileCount === 0 || this.#collectNumbers(summary);
     if (!(isIncreaseExact && isTimeWeightedExact && arePercentilesExact) && this.#isInRange(summary)) {
       this.#isExact = false;
     }

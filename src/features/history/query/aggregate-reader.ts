@@ -4,7 +4,7 @@ import type { HistoryAggregate, HistoryFill } from '../api.js';
 import type { DeviceSummaries, NamedStore, StoreQuery } from '../history-store.js';
 import type { QueryResultBuilder } from '../machine/query-result-builder.js';
 import { filledFromBefore } from '../machine/fill-gaps.js';
-import type { HeldPlan } from '../machine/held-value.js';
+import type { TimeWeightedPlan } from '../machine/held-value.js';
 import { hourMs, listPeriods, type PeriodPlan } from '../machine/periods.js';
 import { checkResultCost, checkPercentileReadings, historyLimits } from '../machine/query-cost.js';
 import { SeriesCalculator, type SeriesNeeds, toNeeds } from '../machine/series-calculator.js';
@@ -21,7 +21,8 @@ import {
 } from './search-outside-range.js';
 
 /** A validated aggregate query. */
-export interface AggregatePlan extends Omit<StoreQuery, 'devices'>, HeldPlan, Pick<PeriodPlan, 'every' | 'zone'> {
+export interface AggregatePlan
+  extends Omit<StoreQuery, 'devices'>, TimeWeightedPlan, Pick<PeriodPlan, 'every' | 'zone'> {
   readonly fill: HistoryFill;
 }
 
@@ -33,7 +34,7 @@ const [summaryBytes, seriesBytes] = [200, 500];
 /**
  * Target heap size of the summaries of one batch of devices. If a batch exceeds it, fewer devices are read together.
  */
-const batchBytes = 20_000_000;
+const batchTargetBytes = 20_000_000;
 /**
  * Hard limit on buffered summaries, which a single device may reach. Enough for the summaries of the largest result.
  */
@@ -48,7 +49,7 @@ const batchDevicesMax = 1024;
  *
  * Aggregates that follow from the summary of a period are streamed straight into the builder. For the others, and for
  * filling gaps, it processes the devices in batches that fit into memory:
- * 1. It collects the summaries in the range (`#collect`).
+ * 1. It collects the summaries in the range (`#readSummaries`).
  * 2. It searches for the readings around the range that affect the result (`#searchOutsideRange`).
  * 3. It runs a `SeriesCalculator` for each series, and fetches finer data where a summary is too coarse (`#addSeries`).
  *
@@ -88,10 +89,11 @@ export class AggregateReader {
     this.#builder = builder;
     this.#groupOf = groupOf;
     this.#needs = needs;
-    this.#needsCalculator = needs.meter || needs.held || needs.percentiles > 0;
+    this.#needsCalculator = needs.increase || needs.valueOverTime || needs.percentileCount > 0;
     const hasFillableAggregate = aggregates.some((name) => filledFromBefore.has(name));
     this.#fill = hasFillableAggregate && (fill === 'previous' || fill === 'linear') ? fill : undefined;
-    this.#budget = historyLimits[needs.changes || needs.percentiles > 0 ? 'singleReadingsMax' : 'meterReadingsMax'];
+    this.#budget =
+      historyLimits[needs.everyChange || needs.percentileCount > 0 ? 'singleReadingsMax' : 'meterReadingsMax'];
   }
 
   /** Estimated heap size of the result and of the buffered summaries. */
@@ -119,7 +121,7 @@ export class AggregateReader {
     };
     let batchSize = Math.min(
       batchDevicesMax,
-      Math.ceil(batchBytes / summaryBytes / 2 / startsMs.length / (properties?.length ?? 1)),
+      Math.ceil(batchTargetBytes / summaryBytes / 2 / startsMs.length / (properties?.length ?? 1)),
     );
     // A store rejects a query that would read too much, but it would not notice that if it only saw our small batches.
     // So start the whole query once, and stop at its first result, by which time the store has checked the cost.
@@ -127,7 +129,7 @@ export class AggregateReader {
     for (let at = 0; at < devices.length;) {
       const batch = devices.slice(at, at + batchSize);
       this.#bufferedBytes = 0;
-      const table = await this.#collect(source, { ...query, devices: batch });
+      const table = await this.#readSummaries(source, { ...query, devices: batch });
       if (table === undefined) {
         // The summaries of this batch take too much memory, so try again with fewer devices.
         batchSize = Math.ceil(batch.length / 4);
@@ -148,7 +150,7 @@ export class AggregateReader {
     const { cancel, promised, pause, notes } = this.#context;
     const { aggregates: requested, nowMs } = this.#plan;
     const fields: readonly HistoryAggregate[] = ['min', 'max', 'sum', 'first', 'last'];
-    const aggregates = this.#needsCalculator ? fields.concat(this.#needs.meter ? 'increase' : []) : requested;
+    const aggregates = this.#needsCalculator ? fields.concat(this.#needs.increase ? 'increase' : []) : requested;
     return {
       summarize: (query) => store.open().summarize({ aggregates, ...query }, cancel, promised.get(store.name)),
       readPoints: (selection) => store.open().readPoints(selection, cancel, promised.get(store.name)),
@@ -179,8 +181,8 @@ export class AggregateReader {
     }
   }
 
-  /** Reads the summaries of a batch. Returns `undefined` if they exceed `batchBytes` and the batch can be split. */
-  async #collect(source: SeriesSource, query: Omit<StoreQuery, 'aggregates'>): Promise<SeriesTable | undefined> {
+  /** Reads the summaries of a batch. Returns `undefined` if they exceed `batchTargetBytes` and the batch can be split. */
+  async #readSummaries(source: SeriesSource, query: Omit<StoreQuery, 'aggregates'>): Promise<SeriesTable | undefined> {
     const table: SeriesTable = new Map(query.devices.map((device) => [device, new Map()]));
     for await (const items of source.summarize(query)) {
       for (const item of items) {
@@ -188,9 +190,13 @@ export class AggregateReader {
         for (const period of item.periods) periods.push(period);
         for (const summary of item.summaries) inside.push(summary);
       }
-      if (this.#bufferedBytes > batchBytes && table.size > 1) return undefined;
-      const series = table.get(items[0]?.device ?? '')?.size ?? 0;
-      checkResultCost({ periods: query.startsMs.length, series, aggregates: this.#plan.aggregates.length });
+      if (this.#bufferedBytes > batchTargetBytes && table.size > 1) return undefined;
+      const seriesCount = table.get(items[0]?.device ?? '')?.size ?? 0;
+      checkResultCost({
+        periods: query.startsMs.length,
+        series: seriesCount,
+        aggregates: this.#plan.aggregates.length,
+      });
       await source.pause();
     }
     return table;
@@ -202,11 +208,11 @@ export class AggregateReader {
   async #searchOutsideRange(source: SeriesSource, store: NamedStore, table: SeriesTable): Promise<void> {
     const { nowMs } = this.#plan;
     const retention = { fromMs: Math.max(0, Math.floor((nowMs - store.keepSummariesMs) / dayMs) * dayMs), toMs: nowMs };
-    const plan = { ...this.#plan, needs: this.#needs, fill: this.#fill, kept: retention };
+    const plan = { ...this.#plan, needs: this.#needs, fill: this.#fill, retainedRange: retention };
     const bufferedBytes = this.#bufferedBytes;
     try {
       await searchOutsideRange(source, plan, table, 'before');
-      if (this.#needs.meter) await searchOutsideRange(source, plan, table, 'after');
+      if (this.#needs.increase) await searchOutsideRange(source, plan, table, 'after');
     } catch (error) {
       if (!(error instanceof ClusterError && error.code === 'too-large')) throw error;
       this.#bufferedBytes = bufferedBytes;
@@ -226,7 +232,7 @@ export class AggregateReader {
     this.#builder.add(group, { device, property, periods, summaries: inside });
     await source.pause();
     if (!this.#needsCalculator) return;
-    for (const { numbers } of inside) this.#percentileReadings += numbers * this.#needs.percentiles;
+    for (const { numbers } of inside) this.#percentileReadings += numbers * this.#needs.percentileCount;
     checkPercentileReadings(this.#percentileReadings);
     const calculator = new SeriesCalculator(this.#plan, this.#needs);
     const bufferedBytes = this.#bufferedBytes;

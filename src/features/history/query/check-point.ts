@@ -68,7 +68,7 @@ function toReadings(fields: readonly (readonly [string, unknown])[]): [string, H
       readings.push(checkReading(path, value));
       continue;
     }
-    const { properties, why } = flattenPath(path, value);
+    const { properties, dropReason: why } = flattenPath(path, value);
     if (why !== undefined) throw invalid(why);
     readings.push(...Object.entries(properties));
   }

@@ -19,7 +19,7 @@ import type { QueryContext } from './choose-devices.js';
 import { nestReadings } from './nest-readings.js';
 
 /** For each path, the last reading before the deleted range. */
-type Earlier = ReadonlyMap<string, Pick<Summary, 'last' | 'lastMs'>>;
+type EarlierReadings = ReadonlyMap<string, Pick<Summary, 'last' | 'lastMs'>>;
 
 /**
  * Returns replacements for the latest values whose readings were deleted. Each has the last reading before the range,
@@ -57,7 +57,7 @@ export async function correctLatest(
  * Builds the replacement of a deleted latest value. It sorts directly after that value, so that it wins on any node
  * that still has the value, and loses to a newer report.
  */
-function toReplacement(stale: LastValue, earlier: Earlier, isDeleted: (path: string) => boolean): LastValue {
+function toReplacement(stale: LastValue, earlier: EarlierReadings, isDeleted: (path: string) => boolean): LastValue {
   const [name, timeMs, value, , order] = stale;
   // Without a known connection, values are merged by `timeMs` alone. An earlier reading would then lose to the deleted
   // value, so the replacement omits the deleted fields, and gets a time just after the old one.

@@ -40,7 +40,7 @@ const allTime = { fromMs: 0, toMs: readingLimits.timeMsMax, properties: undefine
 
 /** Implements `History.removeRange`. */
 export async function removeRange(input: unknown, context: QueryContext, nowMs: number): Promise<HistoryCorrected> {
-  const request = read(rangeFields, input ?? {}, { of: 'removeRange' });
+  const request = read(rangeFields, input ?? {}, { ownerName: 'removeRange' });
   const device = toName(request.device);
   // Both ends must be explicit, so that the default range of a query never decides what is deleted.
   const boundCount = [request.from, request.to].filter((end) => end !== undefined).length;
@@ -70,7 +70,7 @@ export async function removeRange(input: unknown, context: QueryContext, nowMs: 
  * count as consumption.
  */
 export async function move(input: unknown, context: QueryContext): Promise<HistoryCorrected> {
-  const request = read(moveFields, input ?? {}, { of: 'move' });
+  const request = read(moveFields, input ?? {}, { ownerName: 'move' });
   const [device, target] = [toName(request.device), toName(request.target)];
   if (device === target) throw invalidOptions(`give another device than ${device} as the target`);
   const store = await chooseStore(context, request, [device, target]);

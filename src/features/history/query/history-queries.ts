@@ -74,7 +74,7 @@ export interface HistoryQueriesDeps extends Pick<QueryContext, 'listDirectory' |
  * received.
  */
 interface PreparedQuery extends ChosenDevices {
-  readonly asking: QueryContext;
+  readonly queryContext: QueryContext;
   readonly range: TimeRange;
   readonly completeUntilMs: number;
 }
@@ -119,7 +119,7 @@ export class HistoryQueries {
   }
 
   async query(input: unknown, cancel: CancelToken): Promise<HistoryAnswer> {
-    const request = read(queryFields.query, input ?? {}, { of: 'a query' });
+    const request = read(queryFields.query, input ?? {}, { ownerName: 'a query' });
     const { zone, by, fill, properties, valuesMax } = request;
     const aggregates = [...new Set(request.aggregates)];
     // `majorityMs` is the current time according to most machines of the cluster.
@@ -128,10 +128,16 @@ export class HistoryQueries {
     const periods = listPeriodsInSlices({ ...requestedRange, every, zone });
     const startsMs = await finishWithPauses(periods, this.#yield);
     const label = by.startsWith('label:') ? by.slice('label:'.length) : undefined;
-    const { asking, range, parts, labels, completeUntilMs } = await this.#prepare(request, cancel, {
+    const {
+      queryContext: asking,
+      range,
+      parts,
+      labels,
+      completeUntilMs,
+    } = await this.#prepare(request, cancel, {
       range: requestedRange,
       needsLabels: label !== undefined,
-      kept: 'summaries',
+      retentionKind: 'summaries',
     });
     const isByLabel = label !== undefined || (by === 'all' && Object.keys(request.labels ?? {}).length > 0);
     // Labels are private to each tenant, so equal labels of different tenants must form different groups.
@@ -168,16 +174,21 @@ export class HistoryQueries {
   }
 
   async points(input: unknown, cancel: CancelToken): Promise<HistoryPage<HistoryPoint>> {
-    const request = read(queryFields.points, input ?? {}, { of: 'points' });
+    const request = read(queryFields.points, input ?? {}, { ownerName: 'points' });
     const position = readToken(request.after, 'string');
-    const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, { range: position });
+    const {
+      queryContext: asking,
+      range,
+      parts,
+      completeUntilMs,
+    } = await this.#prepare(request, cancel, { range: position });
     const completeness = toCompleteness(completeUntilMs, asking.notes);
     const items: HistoryPoint[] = [];
-    let weight = 0;
+    let pageJsonLength = 0;
     for await (const points of readPoints(asking, parts, { ...range, properties: request.properties }, position)) {
       for (const point of points) {
         const last = items.at(-1);
-        if (last !== undefined && (items.length === request.limit || weight > pageWeightMax)) {
+        if (last !== undefined && (items.length === request.limit || pageJsonLength > pageWeightMax)) {
           return {
             items,
             next: positionToToken({ ...range, timeMs: last.timeMs, mark: last.device }),
@@ -185,7 +196,7 @@ export class HistoryQueries {
           };
         }
         items.push(point);
-        weight += weighPoint(point);
+        pageJsonLength += weighPoint(point);
       }
     }
     return { items, ...completeness };
@@ -193,8 +204,8 @@ export class HistoryQueries {
 
   /** Streams all points of a range. The first page is empty, and has the notes. */
   async *read(input: unknown, cancel: CancelToken): AsyncGenerator<HistoryPage<HistoryPoint>> {
-    const request = read(queryFields.read, input ?? {}, { of: 'read' });
-    const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, {});
+    const request = read(queryFields.read, input ?? {}, { ownerName: 'read' });
+    const { queryContext: asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, {});
     yield { items: [], ...toCompleteness(completeUntilMs, asking.notes) };
     for await (const items of readPoints(asking, parts, { ...range, properties: request.properties })) {
       yield { items, completeUntilMs };
@@ -202,27 +213,32 @@ export class HistoryQueries {
   }
 
   async entries(input: unknown, cancel: CancelToken): Promise<HistoryPage<HistoryEntry>> {
-    const request = read(queryFields.entries, input ?? {}, { of: 'entries' });
+    const request = read(queryFields.entries, input ?? {}, { ownerName: 'entries' });
     const position = readToken(request.after, 'number');
     const isAll = choosesAll(request);
-    const { asking, range, parts, completeUntilMs } = await this.#prepare(request, cancel, { range: position, isAll });
+    const {
+      queryContext: asking,
+      range,
+      parts,
+      completeUntilMs,
+    } = await this.#prepare(request, cancel, { range: position, selectsAllDevices: isAll });
     const stores = chooseStores(asking.stores, request);
     const sources = isAll ? stores.map((store) => ({ store, devices: undefined })) : mergePartsByStore(parts);
     const completeness = toCompleteness(completeUntilMs, asking.notes);
     const query = { ...range, fromMs: position?.timeMs ?? range.fromMs, kinds: request.kinds, name: request.name };
     const items: HistoryEntry[] = [];
-    // Several entries can have the same time, so a time alone cannot say where the next page begins. `mark` counts the
+    // Several entries can have the same time, so a time alone cannot say where the next page begins. `countAtTime` counts the
     // entries seen so far that have the time `timeMs`. The next page starts at that time, and skips that many entries.
-    let [weight, timeMs, mark] = [0, -1, 0];
+    let [pageJsonLength, timeMs, countAtTime] = [0, -1, 0];
     const sorted = sources.toSorted((one, other) => (one.store.name < other.store.name ? -1 : 1));
     for await (const entry of readEntries(asking, sorted, query)) {
-      if (items.length === request.limit || weight > pageWeightMax) {
-        return { items, next: positionToToken({ ...range, timeMs, mark }), ...completeness };
+      if (items.length === request.limit || pageJsonLength > pageWeightMax) {
+        return { items, next: positionToToken({ ...range, timeMs, mark: countAtTime }), ...completeness };
       }
-      [timeMs, mark] = [entry.timeMs, entry.timeMs === timeMs ? mark + 1 : 1];
-      if (timeMs === position?.timeMs && mark <= Number(position.mark)) continue;
+      [timeMs, countAtTime] = [entry.timeMs, entry.timeMs === timeMs ? countAtTime + 1 : 1];
+      if (timeMs === position?.timeMs && countAtTime <= Number(position.mark)) continue;
       items.push(entry);
-      weight += weighEntry(entry);
+      pageJsonLength += weighEntry(entry);
     }
     return { items, ...completeness };
   }
@@ -232,7 +248,7 @@ export class HistoryQueries {
    * in the result's `faults`.
    */
   async write(input: unknown, cancel: CancelToken): Promise<WriteResult> {
-    const { points, scope, dryRun, skipsFaults } = read(writeFields, input ?? {}, { of: 'write' });
+    const { points, scope, dryRun, skipsFaults } = read(writeFields, input ?? {}, { ownerName: 'write' });
     const context = this.#createContext(cancel);
     const nowMs = majorityMs(this.#deps.clock);
     const errors: WriteResult['faults'][number][] = [];
@@ -264,7 +280,7 @@ export class HistoryQueries {
    * Deletes the data of a device from all histories of its tenant, including those that recorded its product earlier.
    */
   async remove(input: unknown, cancel: CancelToken): Promise<void> {
-    const request = read(removeFields, input ?? {}, { of: 'remove' });
+    const request = read(removeFields, input ?? {}, { ownerName: 'remove' });
     const device = toName(request.device);
     await requireDevices(this.#createContext(cancel), request.scope, [device]);
     const tenant = findTenant(device);
@@ -303,7 +319,7 @@ export class HistoryQueries {
   }
 
   async #prepare(request: RangeRequest, cancel: CancelToken, options: PrepareOptions): Promise<PreparedQuery> {
-    const { needsLabels, isAll = false, kept = 'readings' } = options;
+    const { needsLabels, selectsAllDevices: isAll = false, retentionKind: kept = 'readings' } = options;
     const context = this.#createContext(cancel);
     const nowMs = majorityMs(this.#deps.clock);
     const { fromMs, toMs } = options.range ?? readRange(request, nowMs);
@@ -323,7 +339,7 @@ export class HistoryQueries {
       ? stores.map((store) => ({ store, devices: undefined }))
       : mergePartsByStore(chosen.parts);
     if (request.history === undefined) await this.#noteMoved(context, request, sources, range);
-    return { asking: context, range, completeUntilMs, ...chosen };
+    return { queryContext: context, range, completeUntilMs, ...chosen };
   }
 
   /**
@@ -361,12 +377,12 @@ interface PrepareOptions {
   readonly range?: TimeRange | PagePosition | undefined;
   readonly needsLabels?: boolean;
   /** True if the query covers all devices, so that they need not be listed. */
-  readonly isAll?: boolean;
+  readonly selectsAllDevices?: boolean;
   /**
    * Whether the query reads single readings (the default) or hourly summaries. They have different retention periods,
    * and the result gets a note if the range begins before the one that applies.
    */
-  readonly kept?: 'readings' | 'summaries';
+  readonly retentionKind?: 'readings' | 'summaries';
 }
 
 function toInfo({ name, products, keepMs, keepSummariesMs, database }: NamedStore): HistoryInfo {

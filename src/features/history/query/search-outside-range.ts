@@ -36,13 +36,13 @@ export type SeriesTable = ReadonlyMap<string, Map<string, Series>>;
 /** What to search for outside a range. */
 export interface SearchPlan extends Omit<StoreSelection, 'devices'> {
   /**
-   * `meter` is set if the query needs the increase of a meter, and `held` if it needs the value in effect at each time.
+   * `increase` is set if the query needs the increase of a meter, and `valueOverTime` if it needs the value in effect at each time.
    */
   readonly needs: SeriesNeeds;
   /** How a gap at the start is filled from earlier readings. Undefined if it is not. */
   readonly fill: 'previous' | 'linear' | undefined;
   /** The retention period of the store, which has no data outside it. */
-  readonly kept: { readonly fromMs: number; readonly toMs: number };
+  readonly retainedRange: { readonly fromMs: number; readonly toMs: number };
 }
 
 const dayMs = 24 * hourMs;
@@ -56,12 +56,12 @@ const distancesMs = [3 * hourMs, dayMs, 8 * dayMs, heldMsMax, 512 * dayMs];
  * How far back the fill mode `previous` searches for a series that has no reading in the range. It is short, because a
  * device that does not have the property at all is searched for this whole time.
  */
-const previousMs = 8 * dayMs;
+const previousFillSearchMs = 8 * dayMs;
 /**
  * Approximate number of summaries into which a search step is split for a meter. A summary that contains a fall cannot
  * show that the meter is steady. With a single summary, one wrong reading would therefore spoil the whole step.
  */
-const meterParts = 4;
+const meterSummariesPerStep = 4;
 /**
  * Limits the search for a meter that never becomes steady. If a summary contains a fall, the query later has to fetch
  * its single readings. The search stops once such summaries have this many readings in total.
@@ -104,8 +104,8 @@ export async function searchOutsideRange(
   for (const distanceMs of distancesMs) {
     // Round to whole hours, whose summaries are precomputed.
     const farMs = isBack
-      ? Math.max(plan.kept.fromMs, Math.floor((plan.fromMs - distanceMs) / hourMs) * hourMs)
-      : Math.min(plan.kept.toMs, Math.ceil((plan.toMs + distanceMs) / hourMs) * hourMs);
+      ? Math.max(plan.retainedRange.fromMs, Math.floor((plan.fromMs - distanceMs) / hourMs) * hourMs)
+      : Math.min(plan.retainedRange.toMs, Math.ceil((plan.toMs + distanceMs) / hourMs) * hourMs);
     const [fromMs, toMs] = isBack ? [farMs, nearMs] : [nearMs, farMs];
     if (fromMs >= toMs) return;
     const { wanting, searched, ...selection } = await listSearchTargets(source, plan, table, { side, reachedMs });
@@ -131,8 +131,8 @@ export async function searchOutsideRange(
 
 /** Splits a search step into periods, and returns their starts. All but the first are whole hours. */
 function splitSearchStep({ needs }: SearchPlan, fromMs: number, toMs: number): readonly number[] {
-  if (!needs.meter) return [fromMs];
-  const partMs = Math.ceil((toMs - fromMs) / meterParts / hourMs) * hourMs;
+  if (!needs.increase) return [fromMs];
+  const partMs = Math.ceil((toMs - fromMs) / meterSummariesPerStep / hourMs) * hourMs;
   const startsMs = [fromMs];
   for (let atMs = fromMs - (fromMs % hourMs) + partMs; atMs < toMs; atMs += partMs) startsMs.push(atMs);
   return startsMs;
@@ -185,12 +185,12 @@ function mayHaveMoreSeries(
   { side, reachedMs }: Progress,
 ): boolean {
   const { needs, fill, properties } = plan;
-  const distanceMaxMs = needs.held ? heldMsMax : fill === 'previous' ? previousMs : 0;
+  const distanceMaxMs = needs.valueOverTime ? heldMsMax : fill === 'previous' ? previousFillSearchMs : 0;
   if (side === 'after' || reachedMs >= distanceMaxMs) return false;
   // If the query names no properties, there is no way to know whether a device has more of them. A device for which no
   // series is known is searched for the whole distance. One that already has a series is searched for one day at most,
   // and only if the query needs the values in effect.
-  if (properties === undefined) return foundSeries.size === 0 || (needs.held && reachedMs < dayMs);
+  if (properties === undefined) return foundSeries.size === 0 || (needs.valueOverTime && reachedMs < dayMs);
   return properties.some(
     (path) => !foundSeries.has(path) && ![...foundSeries.keys()].some((name) => isSelected(name, [path])),
   );
@@ -201,9 +201,9 @@ function mayHaveMoreSeries(
  * gap is filled only if the first period (index 0) is empty.
  */
 function needsMore(series: Series, { needs, fill }: SearchPlan, progress: Progress): boolean {
-  if (needs.meter && meterNeedsMore(series, progress)) return true;
+  if (needs.increase && meterNeedsMore(series, progress)) return true;
   if (progress.side === 'after' || series.before.length > 0 || progress.reachedMs >= heldMsMax) return false;
-  return needs.held || (fill !== undefined && series.periods[0] !== 0);
+  return needs.valueOverTime || (fill !== undefined && series.periods[0] !== 0);
 }
 
 function meterNeedsMore(series: Series, { side, reachedMs }: Progress): boolean {

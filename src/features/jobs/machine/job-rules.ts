@@ -24,7 +24,7 @@ interface AssignLimits extends Pick<ClaimLimits, 'takeoversMax'> {
    * The workers that are running an attempt in isolation. If undefined, all workers may do so at the same time, as in
    * earlier releases.
    */
-  readonly trying: ReadonlySet<string> | undefined;
+  readonly isolatedWorkers: ReadonlySet<string> | undefined;
 }
 
 /** Limits on the ended runs that are retained. */
@@ -76,7 +76,10 @@ export function assignRuns(
  * How many more isolated attempts may begin. A worker in isolation starts no other run, so at most half of the workers,
  * rounded up, are in isolation.
  */
-function countAllowedIsolations(concurrencies: ReadonlyMap<string, number>, { trying }: AssignLimits): number {
+function countAllowedIsolations(
+  concurrencies: ReadonlyMap<string, number>,
+  { isolatedWorkers: trying }: AssignLimits,
+): number {
   if (trying === undefined) return Infinity;
   const others = [...concurrencies].filter(([worker, count]) => count > 0 && !trying.has(worker));
   return Math.ceil((others.length + trying.size) / 2) - trying.size;
@@ -165,11 +168,11 @@ export function maySchedule(queue: JobQueue): boolean {
 export function expireRuns(
   queue: JobQueue,
   { sinceMs, countMax, sizeMax }: Retention,
-  stepMax = Infinity,
+  removedMax = Infinity,
 ): { readonly runs: readonly RunHead[]; readonly isEarly: boolean } {
   const runs: RunHead[] = [];
   let isEarly = false;
-  for (let run = queue.oldestEnded; run !== undefined && runs.length < stepMax; run = queue.oldestEnded) {
+  for (let run = queue.oldestEnded; run !== undefined && runs.length < removedMax; run = queue.oldestEnded) {
     const isUnexpired = (run.atMs ?? 0) >= sinceMs;
     if (isUnexpired && queue.ended.count <= countMax && queue.ended.size <= sizeMax) break;
     isEarly ||= isUnexpired;

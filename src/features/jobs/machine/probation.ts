@@ -31,7 +31,7 @@ export function isolationMs(losses: number, takeoversMax: number): number {
  * Isolates a run that is suspected of killing its process: while an isolation lasts, the node starts no other run. All
  * jobs of the node share one instance, because they would die together.
  */
-export class Probation {
+export class RunIsolation {
   readonly #clock: Pick<Clock, 'now'>;
   #current: { readonly job: string; readonly untilMs: number } | undefined;
 

@@ -40,14 +40,14 @@ export class EndedCleaner {
   /** Characters of ended runs that this node has stored since `noteEnded` last started a cleaning. */
   #sizeSinceCleaning = 0;
   /** Selects the next shard for `noteEnded`. It starts from the clock, so that nodes begin with different shards. */
-  #round: number;
+  #shardCounter: number;
 
   constructor(name: string, registryRuns: RegistryRuns, deps: JobsDeps) {
     this.#name = name;
     this.#registryRuns = registryRuns;
     this.#deps = deps;
     this.#warnEarly = createExpiryWarning(name, deps);
-    this.#round = Math.floor(deps.clock.wallMs());
+    this.#shardCounter = Math.floor(deps.clock.wallMs());
   }
 
   /** Records that this node has stored an ended run of this size, and cleans a shard when enough have accumulated. */
@@ -56,7 +56,7 @@ export class EndedCleaner {
     if (this.#sizeSinceCleaning < sizePerCleaning) return;
     this.#sizeSinceCleaning = 0;
     // A `keepMs` of `Infinity` applies only the count and size limits.
-    this.clean((this.#round += 1), Infinity, true);
+    this.clean((this.#shardCounter += 1), Infinity, true);
   }
 
   /** Cleans the shard of this round in the background. The count and size limits apply only with `hasLimits`. */

@@ -47,14 +47,19 @@ export interface JobCommit extends RegistryCommit {
    * Set if the commit claims a run that needs isolation: it may have crashed its earlier workers, so no other run may
    * start on this node meanwhile.
    */
-  readonly isAlone?: true;
+  readonly needsIsolation?: true;
 }
 
 /**
  * The next commit that this worker has to make, if any. Every commit has conditions, so a stale board does no harm.
- * `isQuiet` means that the board has not changed for a while.
+ * `isBoardStalled` means that the board has not changed for a while.
  */
-export function findCommit(job: JobContext, board: JobBoard, session: string, isQuiet: boolean): JobCommit | undefined {
+export function findCommit(
+  job: JobContext,
+  board: JobBoard,
+  session: string,
+  isBoardStalled: boolean,
+): JobCommit | undefined {
   const { paths, workerName, concurrency } = job;
   const registration = board.nodes.get(workerName);
   // A worker registers with its concurrency, after a prefix that distinguishes it from workers of earlier releases.
@@ -71,7 +76,7 @@ export function findCommit(job: JobContext, board: JobBoard, session: string, is
     findFullMarkerCommit(paths.full, board.full, (board.queue.open.size - board.delayedSize) / sizeMax) ??
     findFullMarkerCommit(paths.fullOfDelayed, board.fullOfDelayed, board.delayedSize / delayedSizeMax) ??
     findDueCommit(job, board) ??
-    findClaimCommit(job, board, { ...registration, session }, isQuiet);
+    findClaimCommit(job, board, { ...registration, session }, isBoardStalled);
   return commit && { ...commit, conditions: [...(commit.conditions ?? []), unchanged(paths.moved, undefined)] };
 }
 
@@ -126,9 +131,9 @@ function findClaimCommit(
   job: JobContext,
   board: JobBoard,
   registration: Required<RegistryEntry>,
-  isQuiet: boolean,
+  isBoardStalled: boolean,
 ): JobCommit | undefined {
-  const { paths, nodeName: node, workerName: worker, probation, settings, clock } = job;
+  const { paths, nodeName: node, workerName: worker, isolation: probation, settings, clock } = job;
   const { takeoversMax } = settings;
   const isolatedWorkers = board.hasLegacyWorker
     ? undefined
@@ -137,10 +142,10 @@ function findClaimCommit(
   // would die with it.
   if (probation.job !== undefined) return undefined;
   const recent = readRecentClaims(board.rate?.value);
-  const { count } = findAllowance(recent, settings, clock.wallMs());
+  const { count: allowedClaims } = findAllowance(recent, settings, clock.wallMs());
   // Workers of earlier releases ignore priorities, so an old and a new worker may each assign a run to the other, and
   // neither claims it. If the board has stalled, this worker therefore ignores the others.
-  const workers = isQuiet && board.hasLegacyWorker ? new Map([[worker, registration]]) : board.nodes;
+  const workers = isBoardStalled && board.hasLegacyWorker ? new Map([[worker, registration]]) : board.nodes;
   const concurrencies = Array.from(workers, ([name, { value }]) => [name, Number(value) || 0] as const).filter(
     ([name]) => name === worker || isolatedWorkers?.has(name) !== true,
   );
@@ -150,9 +155,11 @@ function findClaimCommit(
     return paths.live + (scheduled === undefined ? keyToName(key) : headToRun(scheduled).id);
   };
   const assigned =
-    assignRuns(board.queue, concurrencies, toHashKey, { countMax: count, takeoversMax, trying: isolatedWorkers }).get(
-      worker,
-    ) ?? [];
+    assignRuns(board.queue, concurrencies, toHashKey, {
+      countMax: allowedClaims,
+      takeoversMax,
+      isolatedWorkers: isolatedWorkers,
+    }).get(worker) ?? [];
   const runs = chooseClaims(assigned, settings, runsPerCommit);
   if (runs.length === 0) return undefined;
   // A claim that arrives after this worker has withdrawn must fail.
@@ -167,7 +174,7 @@ function findClaimCommit(
     conditions.push(unchanged(paths.rate, board.rate));
     writes.push(putRecord(paths.rate, { claims: addClaims(recent, settings, runs.length, clock.wallMs()) }));
   }
-  return { conditions, writes, ...(runs.some((run) => needsIsolation(run, settings)) && { isAlone: true }) };
+  return { conditions, writes, ...(runs.some((run) => needsIsolation(run, settings)) && { needsIsolation: true }) };
 }
 
 /** The condition that a key still has the revision of `entry`, or still does not exist (revision 0). */

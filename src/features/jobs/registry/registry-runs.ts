@@ -49,7 +49,7 @@ export class RegistryRuns {
   readonly #name: string;
   readonly #registry: Registry;
   /** Characters of the runs that this node has added since it last found that the job is not full. */
-  #unmeasured = 0;
+  #sizeAddedSinceMeasurement = 0;
   /** The measurement that is in progress, or the last one if it found the job full. */
   #measured: { readonly atMs: number; readonly isFull: Promise<boolean> } | undefined;
 
@@ -82,7 +82,7 @@ export class RegistryRuns {
       }
       for (const { key, record } of batch) {
         added.add(key);
-        this.#unmeasured += this.paths.run(key).length + recordToText(record).length;
+        this.#sizeAddedSinceMeasurement += this.paths.run(key).length + recordToText(record).length;
       }
     }
     return true;
@@ -152,7 +152,7 @@ export class RegistryRuns {
    * from filling the registry.
    */
   async #isFullWithoutWorkers(nowMs: number): Promise<boolean> {
-    if (this.#unmeasured < sizePerMeasure) return false;
+    if (this.#sizeAddedSinceMeasurement < sizePerMeasure) return false;
     const measure = async (): Promise<boolean> =>
       (await this.#registry.list(this.paths.nodes)).entries.length === 0 &&
       (await this.readBoard()).queue.open.size > boardSizeMax + delayedSizeMax;
@@ -160,7 +160,7 @@ export class RegistryRuns {
       this.#measured = { atMs: nowMs, isFull: measure() };
     }
     if (await this.#measured.isFull) return true;
-    this.#unmeasured = 0;
+    this.#sizeAddedSinceMeasurement = 0;
     this.#measured = undefined;
     return false;
   }
@@ -204,10 +204,10 @@ export class RegistryRuns {
     return isDelayed ? [this.paths.full, this.paths.fullOfDelayed] : [this.paths.full];
   }
 
-  /** Throws `overloaded` if a `full` marker blocks these changes. With `wasFull`, it always throws. */
-  async #checkCapacity(changes: readonly RunChange[], wasFull: boolean): Promise<void> {
+  /** Throws `overloaded` if a `full` marker blocks these changes. With `isKnownFull`, it always throws. */
+  async #checkCapacity(changes: readonly RunChange[], isKnownFull: boolean): Promise<void> {
     const markers = await Promise.all(this.#listFullMarkers(changes).map((path) => this.#registry.get(path)));
-    if (!wasFull && markers.every((marker) => marker === undefined)) return;
+    if (!isKnownFull && markers.every((marker) => marker === undefined)) return;
     const limits = `a job holds ${delayedSizeMax / 1e6} MB of delayed runs, and ${boardSizeMax / 1e6} MB of others`;
     const advice = markers.length === 1 ? 'try later, or raise concurrency' : `${limits}; try later, or cancel some`;
     throw new ClusterError('overloaded', `too many runs of ${this.#name} wait: ${advice}`, { ran: false });

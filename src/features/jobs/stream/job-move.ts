@@ -58,36 +58,36 @@ export async function markMoved(job: string, registry: Registry, members: readon
   const paths = new JobPaths(job);
   const blocker = { type: 'put', path: paths.node(blockerName), value: '1000000000' } as const;
   // Revision 0 means that the key does not exist.
-  const unmoved = { path: paths.moved, revision: 0 };
+  const markerIsAbsent = { path: paths.moved, revision: 0 };
   try {
     // Register the blocker before checking the workers, so that no old worker slips through. One that registers after
     // this commit is stopped by the blocker, and one that has registered earlier is found by the check. For now, the
     // blocker is tied to this node's session, so that it disappears if the node dies.
     const blocked = await registry.commit({
-      conditions: [unmoved],
+      conditions: [markerIsAbsent],
       writes: [{ ...blocker, session: (await registry.session()).id }],
     });
     if (!blocked.committed) return await hasMovedMarker(paths, registry);
     if (await hasIncompatibleWorker(job, registry, members)) return false;
-    const { value = '', revision = 0 } = (await registry.get(paths.schedule)) ?? {};
+    const { value: storedSchedule = '', revision = 0 } = (await registry.get(paths.schedule)) ?? {};
     const unneeded = [paths.full, paths.fullOfDelayed, nameToPath(sizesRoot, job)];
     // The blocker is written again without a session, which makes it permanent. The stored schedule is copied into the
     // value of the marker, from which `importEnded` reads it.
     const writes: RegistryWrite[] = [
       blocker,
-      { type: 'put', path: paths.moved, value },
+      { type: 'put', path: paths.moved, value: storedSchedule },
       { type: 'put', path: paths.schedule, value: movedSchedule },
       ...unneeded.map((path) => ({ type: 'delete', path }) as const),
     ];
     const conditions = [
-      unmoved,
+      markerIsAbsent,
       { path: blocker.path, revision: blocked.revision },
       { path: paths.schedule, revision },
     ];
     return (await registry.commit({ conditions, writes })).committed;
   } finally {
     // Remove the blocker unless the move has happened.
-    await registry.commit({ conditions: [unmoved], writes: [{ type: 'delete', path: blocker.path }] });
+    await registry.commit({ conditions: [markerIsAbsent], writes: [{ type: 'delete', path: blocker.path }] });
   }
 }
 
@@ -106,7 +106,7 @@ export async function importEnded(
   marker: RegistryEntry,
   { claims, nowMs }: { readonly claims: RecentClaims; readonly nowMs: number },
 ): Promise<void> {
-  const { machine } = journal;
+  const { memory: machine } = journal;
   // Whether any runs were copied, which `deleteLeftovers` then has to delete from the registry.
   let hasLeftovers = false;
   for (let shard = 0; shard < shardCount; shard += 1) {
@@ -140,8 +140,8 @@ export async function importOpen(journal: QueueJournal, registryRuns: RegistryRu
     const runs = board.queue.list({ after, count: runsPerStep });
     const last = runs.at(-1);
     if (last === undefined) return;
-    for (const run of runs) journal.machine.importRun(run);
-    await journal.confirmed();
+    for (const run of runs) journal.memory.importRun(run);
+    await journal.storedAndStillLeader();
     await registryRuns.delete(runs);
     after = toCursor(last);
   }
@@ -150,5 +150,5 @@ export async function importOpen(journal: QueueJournal, registryRuns: RegistryRu
 /** Deletes from the registry the ended runs that `importEnded` has copied. */
 export async function deleteLeftovers(journal: QueueJournal, registryRuns: RegistryRuns): Promise<void> {
   for (let shard = 0; shard < shardCount; shard += 1) await registryRuns.delete(await registryRuns.readShard(shard));
-  journal.machine.update({ hasLeftovers: false });
+  journal.memory.update({ hasLeftovers: false });
 }

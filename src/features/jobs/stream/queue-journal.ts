@@ -30,7 +30,7 @@ const slackBytes = 8 * 1024 * 1024;
  */
 export class QueueJournal {
   /** The queue in memory, with the changes that are not written yet. */
-  readonly machine: JournaledQueue = new JournaledQueue();
+  readonly memory: JournaledQueue = new JournaledQueue();
   /** The stream as this node hosts it. Its `leader` appends to the log. */
   readonly #hosted: HostedStream;
   readonly #streams: NodeStreams;
@@ -75,7 +75,7 @@ export class QueueJournal {
       // whose log had diverged, and was merged into this one.
       if (entry === undefined) {
         logger.warn('a job ignores changes that were merged into its stream', { stream, sequence });
-      } else this.machine.replay(entry);
+      } else this.memory.replay(entry);
     };
     for (let next = log.first; next < log.end; await nextTurn(clock)) next = await this.#read(next, scanBytes, replay);
   }
@@ -85,7 +85,7 @@ export class QueueJournal {
    * later changes share the next one.
    */
   stored(): Promise<void> {
-    if (this.#isWriteQueued || !this.machine.hasChanges) return this.#lastWrite;
+    if (this.#isWriteQueued || !this.memory.hasChanges) return this.#lastWrite;
     this.#isWriteQueued = true;
     this.#lastWrite = this.#lastWrite.then(() => this.#writeAll());
     return this.#lastWrite;
@@ -95,7 +95,7 @@ export class QueueJournal {
    * Like `stored`, but also checks that this node is still the leader. Use it before responding with data that was only
    * read, because a newer leader may have changed that data.
    */
-  async confirmed(): Promise<void> {
+  async storedAndStillLeader(): Promise<void> {
     await Promise.all([this.stored(), this.#hosted.leader.replicated?.checkLeader()]);
   }
 
@@ -123,7 +123,7 @@ export class QueueJournal {
    */
   async compact(): Promise<void> {
     const { log, name: stream } = this.#hosted.leader;
-    const { machine } = this;
+    const { memory: machine } = this;
     while (
       this.isOpen &&
       log.bytesFrom(this.#firstNeededSequence) > 2 * (machine.queue.open.size + machine.queue.ended.size) + slackBytes
@@ -143,7 +143,7 @@ export class QueueJournal {
 
   async #writeAll(): Promise<void> {
     this.#isWriteQueued = false;
-    const entries = this.machine.takeEntries();
+    const entries = this.memory.takeEntries();
     try {
       while (entries.length > 0) await this.#write(entries.splice(0, entriesPerWrite));
     } catch (cause) {
@@ -165,7 +165,7 @@ export class QueueJournal {
     await leader.stored();
     for (const [index, { rows }] of entries.entries()) {
       for (const row of rows) {
-        if (typeof row !== 'string' && typeof row.body === 'string') this.machine.queue.noteStored(row, first + index);
+        if (typeof row !== 'string' && typeof row.body === 'string') this.memory.queue.noteStored(row, first + index);
       }
     }
   }

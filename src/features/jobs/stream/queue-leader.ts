@@ -46,11 +46,11 @@ const endedRunsMin = 10_000;
 const runsPerStep = 2000;
 const tickMs = 1000;
 /** Maximum duration of one `wait` call, which the client then repeats. */
-const waitMs = 3000;
+const waitCallMsMax = 3000;
 /** Timeout for the first snapshot of the registry watch. */
-const snapshotMs = 30_000;
+const snapshotTimeoutMs = 30_000;
 /** Interval at which the schedule and the number of replicas are checked. */
-const reviewMs = 30_000;
+const checkIntervalMs = 30_000;
 
 /** The functions that `QueueLeaders` provides to each of its leaders. */
 export interface LeaderHost {
@@ -58,7 +58,7 @@ export interface LeaderHost {
    * How many more runs fit into this node's memory. `open` counts only open runs as used, since ended ones can be
    * deleted to make room. `all` counts both.
    */
-  readonly measureRoom: () => { readonly open: number; readonly all: number };
+  readonly measureCapacity: () => { readonly open: number; readonly all: number };
   /** Adds replicas to the stream if the cluster now has room for more. */
   readonly reviewReplicas: () => Promise<void>;
 }
@@ -111,7 +111,7 @@ export class QueueLeader {
     this.#host = host;
     this.#registryRuns = new RegistryRuns(job, deps.registry);
     this.#board = new JobBoard(this.#registryRuns.paths.live);
-    this.#polls = new WorkerPolls(journal.machine, deps.clock);
+    this.#polls = new WorkerPolls(journal.memory, deps.clock);
     this.#stepTimer = new Alarm(deps.clock, () => this.#step());
     this.#warnEarly = createExpiryWarning(job, deps);
   }
@@ -121,11 +121,11 @@ export class QueueLeader {
     await journal.replay();
     // Start the watch only after the replay. A worker creates its lease before it gets a claim, so if the lease of a
     // replayed claim is missing from this later snapshot, the worker is really gone.
-    await within(this.#deps.clock, snapshotMs, this.#startWatch(), 'the registry does not answer');
+    await within(this.#deps.clock, snapshotTimeoutMs, this.#startWatch(), 'the registry does not answer');
     const { moved, rate, queue } = board;
     if (moved === undefined) throw new ClusterError('unavailable', `the registry has the runs of ${this.#job}`);
     // Import the ended runs once per move. The stream records the revision of the key `moved` for which it has done so.
-    if (journal.machine.state.imported !== moved.revision) {
+    if (journal.memory.state.imported !== moved.revision) {
       await importEnded(journal, this.#registryRuns, moved, {
         claims: readRecentClaims(rate?.value),
         nowMs: this.#deps.clock.wallMs(),
@@ -145,13 +145,13 @@ export class QueueLeader {
   }
 
   async change({ id, changes }: ChangeBatch): Promise<readonly ChangeResult[]> {
-    const { machine } = this.journal;
-    const openMax = Math.min(openRunsMax, machine.queue.open.count + this.#host.measureRoom().open);
+    const { memory: machine } = this.journal;
+    const openMax = Math.min(openRunsMax, machine.queue.open.count + this.#host.measureCapacity().open);
     const results = machine.change(id, changes, machine.queue.open.size > openBytesMax ? 0 : openMax);
     for (const [key, , , next] of changes) if (next === 'ended') this.#waiters.get(key)?.tell();
     // Ended runs have freed capacity of their workers. Assign it now, so that the new claims share this write.
     this.#step();
-    await (machine.hasChanges ? this.journal.stored() : this.journal.confirmed());
+    await (machine.hasChanges ? this.journal.stored() : this.journal.storedAndStillLeader());
     return results;
   }
 
@@ -167,7 +167,7 @@ export class QueueLeader {
         `node ${this.#deps.nodeName} leads the job, but does not see this worker in the registry`,
       );
     }
-    const stored = claimed.length > 0 ? this.journal.stored() : this.journal.confirmed();
+    const stored = claimed.length > 0 ? this.journal.stored() : this.journal.storedAndStillLeader();
     const [loaded] = await Promise.all([this.journal.load(claimed), stored]);
     return { claimed: loaded, ended };
   }
@@ -178,42 +178,42 @@ export class QueueLeader {
   }
 
   async read(key: string): Promise<RunHead | undefined> {
-    const { queue } = this.journal.machine;
+    const { queue } = this.journal.memory;
     const head = queue.get(key) ?? queue.get(toQueueKey(key, true));
     return (await this.#loadConfirmed(head === undefined ? [] : [head]))[0];
   }
 
   async wait(key: string): Promise<RunHead | undefined> {
-    const hasEnded = (): boolean => isEndedState(this.journal.machine.queue.get(key)?.state);
+    const hasEnded = (): boolean => isEndedState(this.journal.memory.queue.get(key)?.state);
     if (!hasEnded()) {
       const waiters = this.#waiters.get(key) ?? new Listeners();
       this.#waiters.set(key, waiters);
-      await waitFor(this.#deps.clock, waitMs, (done) => waiters.add(done));
+      await waitFor(this.#deps.clock, waitCallMsMax, (done) => waiters.add(done));
       if (waiters.size === 0) this.#waiters.delete(key);
     }
     return hasEnded() ? this.read(key) : undefined;
   }
 
   list(query: RunQuery): Promise<readonly RunHead[]> {
-    return this.#loadConfirmed(this.journal.machine.queue.list(query));
+    return this.#loadConfirmed(this.journal.memory.queue.list(query));
   }
 
   async count(): Promise<Record<JobListState, number>> {
-    const counts = this.journal.machine.queue.count();
-    await this.journal.confirmed();
+    const counts = this.journal.memory.queue.count();
+    await this.journal.storedAndStillLeader();
     return counts;
   }
 
   findLags(): readonly PartialLag[] {
     if (!this.#isServing || !this.journal.isOpen) return [];
-    const { queue } = this.journal.machine;
+    const { queue } = this.journal.memory;
     const findOldestMs = (): number => this.#age.measure(queue, this.#deps.clock.now());
     return [{ kind: 'job', name: this.#job, waiting: queue.count().waiting, findOldestMs }];
   }
 
   /** Loads the bodies of runs for a response, and waits until their state is confirmed. */
   async #loadConfirmed(heads: readonly RunHead[]): Promise<readonly RunHead[]> {
-    const [loaded] = await Promise.all([this.journal.load(heads), this.journal.confirmed()]);
+    const [loaded] = await Promise.all([this.journal.load(heads), this.journal.storedAndStillLeader()]);
     return loaded;
   }
 
@@ -239,7 +239,7 @@ export class QueueLeader {
    * handler's writes) was made before the move to the stream, and lasts as long as its own registry key.
    */
   #requeueLostRuns(): void {
-    const { machine } = this.journal;
+    const { memory: machine } = this.journal;
     const { claims, leases } = this.#board;
     const isLost = ({ key, claim }: RunHead): boolean =>
       !(claim?.fence === undefined ? claims.has(key) : leases.has(claim.worker));
@@ -251,7 +251,7 @@ export class QueueLeader {
   #step(): void {
     const { journal } = this;
     if (!journal.isOpen) return this.close();
-    const { machine } = journal;
+    const { memory: machine } = journal;
     const { clock } = this.#deps;
     machine.release(machine.queue.findDue(dueNowMs(clock), runsPerStep));
     const nextMs = Math.min(
@@ -273,8 +273,8 @@ export class QueueLeader {
 
   /** Deletes a batch of old runs. Returns true if more may have to be deleted. */
   #expire(): boolean {
-    const { machine } = this.journal;
-    const endedCapacity = Math.max(endedRunsMin, machine.queue.ended.count + this.#host.measureRoom().all);
+    const { memory: machine } = this.journal;
+    const endedCapacity = Math.max(endedRunsMin, machine.queue.ended.count + this.#host.measureCapacity().all);
     // Round to whole seconds, so that runs expire together and share a write. `cautiousMs` is the current time minus a
     // margin for clock errors.
     const sinceMs = Math.floor(cautiousMs(this.#deps.clock) / 1000) * 1000 - this.#polls.keepMs;
@@ -292,19 +292,19 @@ export class QueueLeader {
     // The mirror only triggers the import, which reads the registry afresh. The mirror may lag, and still show a run
     // that was imported, has ended and has expired since. Importing that run again would repeat it.
     if (this.#board.queue.open.count > 0) await importOpen(journal, registryRuns, await registryRuns.readBoard());
-    const { hasLeftovers, schedule } = journal.machine.state;
+    const { hasLeftovers, schedule } = journal.memory.state;
     // Delete the ended runs that were imported, but are still in the registry.
     if (hasLeftovers === true) await deleteLeftovers(journal, registryRuns);
     if (this.#board.schedule === undefined) {
       // After the move, the schedule's registry key is only a placeholder. If a wrong clock has pushed the schedule
       // into the future, the warning of `checkSchedule` asks the operator to delete that key. That has happened, so
       // reset the schedule to now, and restore the placeholder.
-      if (schedule !== undefined) journal.machine.update({ schedule: { ...schedule, untilMs: clock.wallMs() } });
+      if (schedule !== undefined) journal.memory.update({ schedule: { ...schedule, untilMs: clock.wallMs() } });
       await journal.stored();
       await registry.put(registryRuns.paths.schedule, movedSchedule);
     }
     if (clock.now() < this.#nextCheckAtMs) return;
-    this.#nextCheckAtMs = clock.now() + reviewMs;
+    this.#nextCheckAtMs = clock.now() + checkIntervalMs;
     if (schedule !== undefined) checkSchedule(schedule, registryRuns.paths.schedule, this.#deps);
     await this.#host.reviewReplicas();
   }

@@ -111,7 +111,7 @@ export class QueueLeaders {
     };
     return new QueueLeader(job, new QueueJournal(hosted, streams), this.#deps, {
       reviewReplicas,
-      measureRoom: () => this.#measureCapacity(),
+      measureCapacity: () => this.#measureCapacity(),
     });
   }
 
@@ -146,11 +146,11 @@ export class QueueLeaders {
   }
 
   /** Returns how many more runs fit into memory: `open` if ended runs are deleted to make room, and `all` if not. */
-  #measureCapacity(): ReturnType<LeaderHost['measureRoom']> {
+  #measureCapacity(): ReturnType<LeaderHost['measureCapacity']> {
     let [open, ended] = [0, 0];
     for (const { leader } of this.#leaders.values()) {
-      open += leader.journal.machine.queue.open.count;
-      ended += leader.journal.machine.queue.ended.count;
+      open += leader.journal.memory.queue.open.count;
+      ended += leader.journal.memory.queue.ended.count;
     }
     return { open: this.#runsMax - open, all: this.#runsMax - open - ended };
   }
@@ -197,7 +197,7 @@ export class QueueLeaders {
       // The stream does not exist. If the job has moved before, its stream was lost. Record that in the key `moved`, so
       // that the new leader issues fencing tokens above those of the lost stream.
       if (isMoved) await registryClient.put(new JobPaths(job).moved, renewedMarker);
-      await streams.join(stream, toSettings(replicas));
+      await streams.defineIfAbsent(stream, toSettings(replicas));
       if (isMoved) {
         logger.warn('the stream of a job was removed or lost, so the job continues without its runs', { job, stream });
       }
@@ -214,12 +214,12 @@ export class QueueLeaders {
    * are too few nodes, or this node cannot determine it.
    */
   async #findReplicaCount(): Promise<1 | 2 | 3 | undefined> {
-    const { admin, voters } = await this.#host.use(registry);
+    const { admin: embeddedRegistryAdmin, voters } = await this.#host.use(registry);
     // Only the embedded registry has `admin` and voters, and using it implies durable disks. With an external registry,
     // the nodes may be pods whose data directories vanish with them. Runs then move to a stream only if the operator
     // has set the node option `copies`, which shows that the disks are meant to last.
-    if (admin === undefined && replicationFactorOf(this.#host) === undefined) return undefined;
-    const desired = admin === undefined ? 3 : Math.min(3, voters().length);
+    if (embeddedRegistryAdmin === undefined && replicationFactorOf(this.#host) === undefined) return undefined;
+    const desired = embeddedRegistryAdmin === undefined ? 3 : Math.min(3, voters().length);
     const { calls } = this.#deps;
     if (!calls.isRunning || calls.listServers().length < desired) return undefined;
     return ([1, 2, 3] as const).find((replicas) => replicas === desired);

@@ -12,10 +12,10 @@ import type { RunChange } from '../machine/run-records.js';
 /** The worker for which runs are claimed. */
 export interface ClaimingWorker {
   /**
-   * Starts the attempt for a claimed run. If `isNeeded` is false, the attempt puts the run back without calling the
+   * Starts the attempt for a claimed run. If `shouldRun` is false, the attempt puts the run back without calling the
    * handler.
    */
-  readonly begin: (grant: ClaimedRun, isNeeded: boolean) => JobAttempt;
+  readonly begin: (claimedRun: ClaimedRun, shouldRun: boolean) => JobAttempt;
   /** The number of runs that the worker may hold from the stream, including those that it has already. */
   readonly getCapacity: () => number;
 }
@@ -119,7 +119,7 @@ export class StreamClaims {
   }
 
   async #poll(): Promise<void> {
-    const { store, name: job, nodeName: node, settings, probation } = this.#job;
+    const { store, name: job, nodeName: node, settings, isolation: probation } = this.#job;
     await this.#createLeaseAndFences();
     if (this.#isDone) return;
     const { takeoversMax, rateLimit, keepMs, lateMsMax } = settings;
@@ -159,10 +159,10 @@ export class StreamClaims {
     const { paths } = this.#job;
     const put = (path: string): RegistryWrite => ({ type: 'put', path, value: '', session: this.session.id });
     const desired = Math.min(this.#capacity, Math.max(idleFencesMax, 2 * this.#attempts.size));
-    const length = Math.min(fencesPerCommit, desired - this.#fences.size);
-    if (this.#hasLease && length <= 0) return;
+    const missingFences = Math.min(fencesPerCommit, desired - this.#fences.size);
+    if (this.#hasLease && missingFences <= 0) return;
     // A commit whose response is lost may still be applied, so no fence number is used twice.
-    const fences = Array.from({ length }, () => (this.#nextFence += 1));
+    const fences = Array.from({ length: missingFences }, () => (this.#nextFence += 1));
     const keys = fences.map((fence) => paths.fence(this.#workerId, fence));
     const revision = await this.#commit((this.#hasLease ? keys : [paths.lease(this.#workerId), ...keys]).map(put));
     this.#hasLease = true;
@@ -204,8 +204,8 @@ export class StreamClaims {
       this.#awaitingOutcome.delete(attempt);
       return isStored;
     };
-    const grant = { head, token, session: this.session, condition, settle };
-    const attempt = this.#claimingWorker.begin(grant, shouldRun && hasFence);
+    const claimedRun = { head, token, session: this.session, condition, settle };
+    const attempt = this.#claimingWorker.begin(claimedRun, shouldRun && hasFence);
     this.#attempts.set(token, attempt);
     this.#awaitingOutcome.add(attempt);
   }

@@ -40,7 +40,7 @@ export class StreamRuns {
    * Queued changes to claimed runs. They are sent before `#unsent`, so that a node that starts many runs still
    * completes some.
    */
-  readonly #outcomes: QueuedChange[] = [];
+  readonly #unsentOutcomes: QueuedChange[] = [];
   #isSending = false;
   #nextMoveRequestAtMs = -Infinity;
 
@@ -72,7 +72,7 @@ export class StreamRuns {
   async change({ key, expected, version, record, keepsClaim = false }: RunChange): Promise<boolean> {
     const next = isEndedRecord(record) ? 'ended' : keepsClaim ? 'claimed' : 'unclaimed';
     const result = await new Promise<ChangeResult | undefined>((resolve, reject) => {
-      const queue = expected === 'claimed' ? this.#outcomes : this.#unsent;
+      const queue = expected === 'claimed' ? this.#unsentOutcomes : this.#unsent;
       if (queue.length >= unsentMax) return resolve('full');
       queue.push({ change: [key, expected, version, next, recordToText(record)], resolve, reject });
       if (!this.#isSending) void this.#send();
@@ -127,15 +127,15 @@ export class StreamRuns {
   ): Promise<T> {
     const { clock } = this.#deps;
     const pause = { backoffMs: 20, backoffMaxMs: 250 };
-    const plan = { budget: 'jobs', pause, isIdempotent: true, untilMs: clock.now() + failoverMs, ...overrides };
-    return retry(clock, plan, () => this.call(call));
+    const retryPolicy = { budget: 'jobs', pause, isIdempotent: true, untilMs: clock.now() + failoverMs, ...overrides };
+    return retry(clock, retryPolicy, () => this.call(call));
   }
 
   async #send(): Promise<void> {
     this.#isSending = true;
-    while (this.#unsent.length + this.#outcomes.length > 0) {
+    while (this.#unsent.length + this.#unsentOutcomes.length > 0) {
       await nextTurn(this.#deps.clock);
-      await this.#sendBatch([...takeBatch(this.#outcomes), ...takeBatch(this.#unsent)]);
+      await this.#sendBatch([...takeBatch(this.#unsentOutcomes), ...takeBatch(this.#unsent)]);
     }
     this.#isSending = false;
   }

@@ -36,13 +36,13 @@ interface Worker {
  * claims that its worker knows, and the response has the difference: new claims, and tokens whose claims have ended.
  */
 export class WorkerPolls {
-  readonly #machine: JournaledQueue;
+  readonly #journaledQueue: JournaledQueue;
   readonly #clock: Clock;
   readonly #workers = new Map<string, Worker>();
   readonly #isolations = new IsolationTracker();
 
   constructor(machine: JournaledQueue, clock: Clock) {
-    this.#machine = machine;
+    this.#journaledQueue = machine;
     this.#clock = clock;
   }
 
@@ -78,7 +78,7 @@ export class WorkerPolls {
    * ephemeral registry key exists, get runs. Returns the wall-clock time at which there may be more to do.
    */
   step(hasLease: (worker: string) => boolean): number {
-    const machine = this.#machine;
+    const machine = this.#journaledQueue;
     const nowMs = this.#clock.wallMs();
     const workers = [...this.#workers.values()].filter(({ poll }) => hasLease(poll.worker));
     const nextTimesMs = workers.map((worker) => this.#schedule(worker));
@@ -95,7 +95,7 @@ export class WorkerPolls {
       {
         countMax: Math.max(0, ...eligible.map((worker) => rateAllowanceOf(worker).count)),
         takeoversMax,
-        trying: isolatedWorkers,
+        isolatedWorkers: isolatedWorkers,
       },
     );
     const claims = new Map<string | undefined, RunHead[]>();
@@ -103,7 +103,7 @@ export class WorkerPolls {
       if (claims.get(run.claim?.worker)?.push(run) === undefined) claims.set(run.claim?.worker, [run]);
     }
     for (const [name, worker] of this.#workers) {
-      if (worker.respond !== undefined) this.#serve(worker, claims.get(name) ?? [], assigned.get(name) ?? []);
+      if (worker.respond !== undefined) this.#respondIfReady(worker, claims.get(name) ?? [], assigned.get(name) ?? []);
       else if (this.#clock.now() - worker.atMs >= pollMs) {
         this.#workers.delete(name);
         // The runs that were assigned to this worker can now go to others, so step again immediately.
@@ -115,13 +115,13 @@ export class WorkerPolls {
 
   #schedule({ schedule, poll }: Worker): number {
     if (schedule === undefined) return Infinity;
-    const { state, queue } = this.#machine;
+    const { state, queue } = this.#journaledQueue;
     const { record, run, nextMs } = schedule.step(state.schedule, queue, poll.lateMsMax, this.#clock);
-    if (record !== undefined) this.#machine.schedule(record, run);
+    if (record !== undefined) this.#journaledQueue.schedule(record, run);
     return nextMs;
   }
 
-  #serve(worker: Worker, claims: readonly RunHead[], assigned: readonly RunHead[]): void {
+  #respondIfReady(worker: Worker, claims: readonly RunHead[], assigned: readonly RunHead[]): void {
     const ended = new Set(worker.poll.tokens);
     // Compare the leader's claims with the tokens that the worker knows. A claim's token is its `version`. Afterwards,
     // `ended` has the tokens without a claim, and `undelivered` the claims that the worker does not know because a
@@ -135,7 +135,7 @@ export class WorkerPolls {
     // handler's writes) that the poll offers. The worker still offers the fences of the undelivered claims, so a new
     // claim would get one that is already taken.
     const mayClaim = undelivered.length === 0 && ageMs <= pollAgeMsMax;
-    const claimed = mayClaim ? this.#machine.claim(fitting, worker.poll, this.#clock.wallMs()) : undelivered;
+    const claimed = mayClaim ? this.#journaledQueue.claim(fitting, worker.poll, this.#clock.wallMs()) : undelivered;
     worker.respond?.({ claimed, ended: [...ended] });
     worker.respond = undefined;
     worker.atMs = this.#clock.now();

@@ -24,19 +24,19 @@ const inFlightMs = 1000;
  * - `unsettled`: descriptions of what is still starting, moving or without a complete replica.
  * - `voters`: if the member is a voter of the embedded Raft registry, the addresses of all voters, and otherwise empty.
  */
-type Conditions = ReadonlyMap<string, NodeCondition>;
+type NodeStates = ReadonlyMap<string, NodeCondition>;
 
 /**
  * Implements `scalebus backup`, which copies the data directories of all running nodes into `directory`. If data or a
  * majority of the registry's voters is missing because nodes are down, it still writes the backup, and then fails.
  */
-export async function backUp(work: GuestCommandRuntime, directory: string): Promise<void> {
-  const { guest, print, timeoutMs } = work;
-  const conditions = await waitForMembers(work);
-  const nodes = findNodesWithData(work, conditions);
+export async function backUp(runtime: GuestCommandRuntime, directory: string): Promise<void> {
+  const { guest, print, timeoutMs } = runtime;
+  const conditions = await waitForMembers(runtime);
+  const nodes = findNodesWithData(runtime, conditions);
   if (nodes.length === 0) throw new ClusterError('not-found', 'no node has a data directory; start nodes with --data');
-  const missingMajority = await findMissingMajority(work, conditions);
-  const missingData = missingMajority === undefined ? listUnserved(conditions) : [missingMajority];
+  const missingMajority = await findMissingMajority(runtime, conditions);
+  const missingData = missingMajority === undefined ? listUnavailableData(conditions) : [missingMajority];
   const metadata = { lacks: missingData, recordedMs: missingData.length > 0 ? undefined : findRecordedMs(conditions) };
   for (const [node, bytes] of await writeBackup(directory, { caller: guest, nodes, timeoutMs }, metadata)) {
     print({ node, bytes }, `copied ${node}: ${bytes} bytes`);
@@ -58,27 +58,32 @@ export async function backUp(work: GuestCommandRuntime, directory: string): Prom
  */
 async function findMissingMajority(
   { guest, terminal }: GuestCommandRuntime,
-  conditions: Conditions,
+  conditions: NodeStates,
 ): Promise<string | undefined> {
   const all = [...conditions.values()];
   // An earlier release does not report whether it is a voter.
   if (all.some(({ storage, voters }) => storage !== 'none' && voters === undefined)) return undefined;
-  const lists = all.map(({ voters = [] }) => voters).filter((list) => list.length > 0);
+  const voterLists = all.map(({ voters = [] }) => voters).filter((list) => list.length > 0);
   // Each running voter reports the full list of voters, but one that was removed may still report an outdated list. Use
   // the list that is reported by the largest fraction of the voters on it. The voters on it that have not reported it
   // are the missing ones.
-  const count = (list: readonly string[]): number => lists.filter((other) => other.join() === list.join()).length;
-  const [voters] = lists.toSorted((left, right) => count(right) / right.length - count(left) / left.length);
+  const countReporters = (list: readonly string[]): number =>
+    voterLists.filter((other) => other.join() === list.join()).length;
+  const [voters] = voterLists.toSorted(
+    (left, right) => countReporters(right) / right.length - countReporters(left) / left.length,
+  );
   if (voters === undefined) {
     // No member is a voter, although some use the embedded registry.
     return all.some(({ needsVoters }) => needsVoters === true) ? 'all voters' : undefined;
   }
-  const missing = voters.length - count(voters);
+  const missing = voters.length - countReporters(voters);
   if (missing <= 0) return undefined;
-  const voting = (await guest.members()).filter(({ name }) => conditions.get(name)?.voters?.join() === voters.join());
+  const runningVoters = (await guest.members()).filter(
+    ({ name }) => conditions.get(name)?.voters?.join() === voters.join(),
+  );
   // Try to name the missing voters. The list may have host names where the members have IP addresses, so a running
   // voter can stay unmatched. The message then says "among".
-  const unmatched = voters.filter((voter) => !voting.some(({ address }) => address === voter));
+  const unmatched = voters.filter((voter) => !runningVoters.some(({ address }) => address === voter));
   const description = `${missing} of ${voters.length} voters (${unmatched.length > missing ? 'among ' : ''}${unmatched.join(', ')})`;
   if (2 * missing >= voters.length) return description;
   terminal.note(
@@ -87,7 +92,7 @@ async function findMissingMajority(
   return undefined;
 }
 
-function listUnserved(conditions: Conditions): readonly string[] {
+function listUnavailableData(conditions: NodeStates): readonly string[] {
   return [...new Set([...conditions.values()].flatMap(({ unserved = [] }) => unserved))];
 }
 
@@ -96,19 +101,21 @@ function listUnserved(conditions: Conditions): readonly string[] {
  * `undefined` if any node with a data directory reports a problem, because a stream may then have stopped recording
  * earlier.
  */
-function findRecordedMs(conditions: Conditions): number | undefined {
-  const storing = [...conditions.values()].filter(({ storage }) => storage === 'folder');
-  if (!storing.every(({ isWorking, unsettled }) => isWorking === true && unsettled.length === 0)) return undefined;
-  return Math.floor(Math.min(...storing.map(({ wallMs }) => wallMs))) - inFlightMs;
+function findRecordedMs(conditions: NodeStates): number | undefined {
+  const nodesWithDirectory = [...conditions.values()].filter(({ storage }) => storage === 'folder');
+  if (!nodesWithDirectory.every(({ isWorking, unsettled }) => isWorking === true && unsettled.length === 0)) {
+    return undefined;
+  }
+  return Math.floor(Math.min(...nodesWithDirectory.map(({ wallMs }) => wallMs))) - inFlightMs;
 }
 
-function findNodesWithData(work: GuestCommandRuntime, conditions: Conditions): readonly string[] {
+function findNodesWithData(runtime: GuestCommandRuntime, conditions: NodeStates): readonly string[] {
   const nodes: string[] = [];
   for (const [node, { storage, slots }] of conditions) {
     if (storage === 'folder') nodes.push(node);
     // `slots` counts the groups of keyed state that the node owns.
     else if (storage === 'other' || slots > 0) {
-      work.terminal.note(`the state of ${node} is not in the backup, because it has no data directory`);
+      runtime.terminal.note(`the state of ${node} is not in the backup, because it has no data directory`);
     }
   }
   return nodes.toSorted();
@@ -118,19 +125,19 @@ function findNodesWithData(work: GuestCommandRuntime, conditions: Conditions): r
  * Polls until all members respond and no data waits for an absent node, or until the timeout. Gossip announces a new
  * member before there is a link to it, a busy member can be suspect briefly, and a failover takes some seconds.
  */
-async function waitForMembers(work: GuestCommandRuntime): Promise<Conditions> {
-  const { guest, terminal, pause, timeoutMs } = work;
+async function waitForMembers(runtime: GuestCommandRuntime): Promise<NodeStates> {
+  const { guest, terminal, pause, timeoutMs } = runtime;
   const untilMs = terminal.clock.now() + timeoutMs;
   // A member that leaves during the wait stays in this map, so that the backup does not silently omit it.
   const statuses = new Map<string, string>();
   for (;;) {
     for (const name of statuses.keys()) statuses.set(name, 'gone');
     for (const { name, status } of await guest.members()) statuses.set(name, status);
-    const result = await fetchConditions(work, statuses, untilMs);
+    const result = await fetchConditions(runtime, statuses, untilMs);
     const isLate = terminal.clock.now() >= untilMs;
     if (result instanceof ClusterError) {
       if (isLate) throw result;
-    } else if (isLate || listUnserved(result).length === 0) return result;
+    } else if (isLate || listUnavailableData(result).length === 0) return result;
     await pause(pollIntervalMs);
   }
 }
@@ -139,7 +146,7 @@ async function fetchConditions(
   { guest, terminal }: GuestCommandRuntime,
   statuses: ReadonlyMap<string, string>,
   untilMs: number,
-): Promise<Conditions | ClusterError> {
+): Promise<NodeStates | ClusterError> {
   const capableNodes = new Set((await guest.instances(operationsContract.name)).map(({ node }) => node));
   for (const [node, status] of statuses) {
     if (status === 'gone') {

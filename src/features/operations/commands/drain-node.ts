@@ -22,12 +22,12 @@ const replicaWaitMs = 5000;
  *
  * The command connects as a guest, without joining the cluster. `guest.host` is the node to which it is connected.
  */
-export async function drainNode(work: GuestCommandRuntime, name: string, waitMs: number): Promise<void> {
-  const { guest, print } = work;
+export async function drainNode(runtime: GuestCommandRuntime, name: string, waitMs: number): Promise<void> {
+  const { guest, print } = runtime;
   const member = (await guest.members()).find((one) => one.name === name);
   if (member === undefined) throw new ClusterError('not-found', `there is no node ${name}; see scalebus members`);
-  await awaitService(work, name);
-  await explainWait(work, name, requestDrain(work, name, waitMs));
+  await awaitService(runtime, name);
+  await explainWait(runtime, name, requestDrain(runtime, name, waitMs));
   const clock = withProcessKeptAlive(new NodeClock());
   const untilMs = clock.now() + stopMaxMs;
   while (await isMember(guest, member)) {
@@ -37,7 +37,7 @@ export async function drainNode(work: GuestCommandRuntime, name: string, waitMs:
     await sleep(clock, pollIntervalMs);
   }
   print({ drained: name }, `drained ${name}`);
-  if (guest.host.name !== name) await warnIfUnsettled(work, name);
+  if (guest.host.name !== name) await warnIfUnsettled(runtime, name);
 }
 
 /**
@@ -53,7 +53,7 @@ async function warnIfUnsettled({ guest, pause, terminal }: GuestCommandRuntime, 
       unsettled = await findUnsettled(guest, name);
     }
     if (unsettled.length === 0) return;
-    terminal.note(`${name} has stopped, but ${obstaclesToText({ unsettled, rivals: [] })}: ${advice}`);
+    terminal.note(`${name} has stopped, but ${obstaclesToText({ problems: unsettled, drainingNodes: [] })}: ${advice}`);
   } catch (error) {
     // For a node of 0.2.0, the check lists the streams, which not every login is allowed to do.
     if (readField(error, 'code') === 'unauthorized') return;
@@ -91,16 +91,16 @@ async function awaitService({ guest, pause, timeoutMs }: GuestCommandRuntime, na
   }
 }
 
-async function requestDrain(work: GuestCommandRuntime, name: string, waitMs: number): Promise<void> {
+async function requestDrain(runtime: GuestCommandRuntime, name: string, waitMs: number): Promise<void> {
   const clock = new NodeClock();
   const untilMs = clock.now() + waitMs;
   const remainingMs = (): number => untilMs - clock.now();
   // In a cluster with partitioned streams, the safety check of a node of release 0.2.0 never passes. This command then
   // does the check and the waiting itself, and tells the node to skip its own.
-  const checksInCommand = waitMs > 0 && (await misjudgesPartitions(work, name, remainingMs));
-  if (checksInCommand) await awaitSafeStop(work, name, remainingMs, () => describeWait(work.guest, name));
+  const checksInCommand = waitMs > 0 && (await misjudgesPartitions(runtime, name, remainingMs));
+  if (checksInCommand) await awaitSafeStop(runtime, name, remainingMs, () => describeWait(runtime.guest, name));
   const request = { waitMs: checksInCommand ? 0 : waitMs };
-  await invokeOnNode(work.guest, { node: name, timeoutMs: request.waitMs + work.timeoutMs }, 'drain', request);
+  await invokeOnNode(runtime.guest, { node: name, timeoutMs: request.waitMs + runtime.timeoutMs }, 'drain', request);
 }
 
 /** Settles like `drained`. Until then, it prints what the node is waiting for whenever that changes. */
@@ -123,9 +123,14 @@ async function explainWait(
 
 async function describeWait(guest: GuestNode, name: string): Promise<string> {
   const [members, instances] = await Promise.all([guest.members(), guest.instances(operationsContract.name)]);
-  const { unsettled, rivals } = await findDrainObstacles(guest, name, members, instances);
+  const { problems: unsettled, drainingNodes: otherDrainingNodes } = await findDrainObstacles(
+    guest,
+    name,
+    members,
+    instances,
+  );
   // Sort the reasons, because the nodes respond in any order.
-  const reasons = obstaclesToText({ unsettled: unsettled.toSorted(), rivals: rivals.toSorted() });
+  const reasons = obstaclesToText({ problems: unsettled.toSorted(), drainingNodes: otherDrainingNodes.toSorted() });
   return reasons === '' ? '' : `because ${reasons}`;
 }
 

@@ -12,11 +12,11 @@ import { readSecretPairs } from '../../../host/commands/read-pairs.js';
 
 /** Implements `scalebus bench`. It measures each kind of work with one message in flight, and with many. */
 export async function measureCluster(
-  work: GuestCommandRuntime,
+  runtime: GuestCommandRuntime,
   targets: { readonly to?: string; readonly mqtt?: string },
   options: Omit<LoadRequest, 'kind' | 'to'>,
 ): Promise<void> {
-  const { guest, terminal } = work;
+  const { guest, terminal } = runtime;
   const { name } = guest.host;
   const receiver =
     targets.to ?? (await guest.instances(operationsContract.name)).find(({ node }) => node !== name)?.node;
@@ -24,23 +24,23 @@ export async function measureCluster(
     throw new ClusterError('not-found', 'there is nothing to measure: start a second node, or give --mqtt');
   }
   const loads = Array.from(new Set([1, options.inFlight]), (inFlight) => ({ ...options, inFlight }));
-  const sender = { node: name, timeoutMs: 2 * options.durationMs + work.timeoutMs };
+  const sender = { node: name, timeoutMs: 2 * options.durationMs + runtime.timeoutMs };
   if (receiver !== undefined) {
     for (const kind of ['events', 'calls'] as const) {
       for (const load of loads) {
         const request = { kind, from: name, to: receiver, ...load };
-        show(work, { ...request, ...(await invokeOnNode(guest, sender, 'sendLoad', request)) });
+        show(runtime, { ...request, ...(await invokeOnNode(guest, sender, 'sendLoad', request)) });
       }
     }
   }
   if (targets.mqtt === undefined) return terminal.note('give --mqtt HOST:PORT to measure the broker too');
   const [from = '', to = from] = targets.mqtt.split(',');
-  const text = work.variable('SCALEBUS_MQTT_LOGIN');
+  const text = runtime.readEnv('SCALEBUS_MQTT_LOGIN');
   const [user] = Object.entries(readSecretPairs(text === undefined ? [] : [text], 'user'));
   const login = user === undefined ? {} : { username: user[0], password: user[1] };
   for (const load of loads) {
     const result = await sendMqttLoad(new NodeClock(), { ...load, from, to, login }, terminal.signal);
-    show(work, { kind: 'mqtt', from, to, ...load, ...result });
+    show(runtime, { kind: 'mqtt', from, to, ...load, ...result });
   }
 }
 

@@ -32,7 +32,7 @@ interface RestoredCluster {
   readonly label: string;
   readonly voters: readonly NamedVoter[];
   /** True if the original cluster had the option `copies`, which the restored one then needs too. */
-  readonly hasSinks: boolean;
+  readonly hasReplication: boolean;
   /** The `slots` option with which the MQTT broker has stored its sessions, or `undefined` if there was no broker. */
   readonly brokerSlots: number | undefined;
 }
@@ -55,17 +55,19 @@ const checkedFiles = /^(?:scalebus\.json$|logs\/(?:%24state|registry-\d+)\/)/;
  * directories of a separate cluster, which gets a new label, so that it cannot mix with the original. With `single`, it
  * also writes a config file that runs all its nodes on this machine.
  */
-export async function restoreBackup(work: CommandRuntime, request: RestoreRequest): Promise<void> {
+export async function restoreBackup(runtime: CommandRuntime, request: RestoreRequest): Promise<void> {
   const { folder, voter = [], single } = request;
   if (single && voter.length > 0) throw new ClusterError('invalid-options', 'give only one of --single and --voter');
   if (folder === undefined && (single || voter.length > 0)) {
     throw new ClusterError('invalid-options', 'name a new directory for the result, after that of the backup');
   }
-  const backup = await readBackup(request.backup, work.terminal.signal);
-  if (folder === undefined) return checkBackup(work, backup);
+  const backup = await readBackup(request.backup, runtime.terminal.signal);
+  if (folder === undefined) return checkBackup(runtime, backup);
   // `lacks` describes the data that is missing because nodes were down during the backup.
-  if (backup.lacks.length > 0) work.terminal.note(describeMissingData(backup));
-  return single ? restoreSingle(work, backup, folder) : restoreCluster(work, backup, folder, toVoters(voter, backup));
+  if (backup.lacks.length > 0) runtime.terminal.note(describeMissingData(backup));
+  return single
+    ? restoreSingle(runtime, backup, folder)
+    : restoreCluster(runtime, backup, folder, toVoters(voter, backup));
 }
 
 async function checkBackup({ print }: CommandRuntime, backup: Backup): Promise<void> {
@@ -82,7 +84,7 @@ async function checkBackup({ print }: CommandRuntime, backup: Backup): Promise<v
 }
 
 async function restoreCluster(
-  work: CommandRuntime,
+  runtime: CommandRuntime,
   backup: Backup,
   directory: string,
   newVoters: readonly NamedVoter[],
@@ -93,7 +95,7 @@ async function restoreCluster(
     if (prepared.voters.length > 0 || newVoters.length === 0) return prepared;
     throw new ClusterError('invalid-options', '--voter: the backup has no embedded registry');
   });
-  work.print({ label, nodes, voters }, [
+  runtime.print({ label, nodes, voters }, [
     ...nodes.map((node) => `the data directory of ${node} is ${join(directory, node)}`),
     ...votersToLines(voters, nodes),
     'add this line to the config file of each node:',
@@ -124,7 +126,7 @@ async function restoreSingle({ print, terminal }: CommandRuntime, backup: Backup
       'registry: true',
       'data: data',
       `processes: ${nodes.length}`,
-      ...(prepared.hasSinks ? [`copies: ${Math.min(nodes.length, 3)}`] : []),
+      ...(prepared.hasReplication ? [`copies: ${Math.min(nodes.length, 3)}`] : []),
       // The stored MQTT sessions and retained messages can only be read through a broker, so configure one. It requires
       // a login, or every user of the machine could read them.
       ...(prepared.brokerSlots === undefined
@@ -171,7 +173,7 @@ async function restoreDirectories(
     // option write the state table named `takers`.
     const hasReplication = [...directories.values()].some(({ state }) => state.table('takers').size > 0);
     const [brokerSlots] = [...directories.values()].flatMap(({ state }) => readStoredSlots(state, 'mqtt') ?? []);
-    return { label, voters: registry?.voters ?? [], hasSinks: hasReplication, brokerSlots };
+    return { label, voters: registry?.voters ?? [], hasReplication: hasReplication, brokerSlots };
   });
 }
 

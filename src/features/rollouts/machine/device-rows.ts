@@ -26,13 +26,13 @@ export interface DeviceRow {
   readonly round: number;
   readonly orderedMs: number;
   /** Time from `orderedMs` to the last resend of the order. */
-  readonly delayMs: number;
+  readonly resendDelayMs: number;
   /** Whether the device has received its order. Only `yes` is stored, so a new leader treats all others as `maybe`. */
-  readonly has: 'no' | 'maybe' | 'yes';
+  readonly orderReceived: 'no' | 'maybe' | 'yes';
   readonly reason: string | undefined;
   readonly isOnline: boolean;
   /** The I/O that the driver has in flight for this device: a check (`look`) or an order (`send`). */
-  readonly work: 'look' | 'send' | undefined;
+  readonly inFlight: 'look' | 'send' | undefined;
   /** Time of the next check, or 0 if none is scheduled. A waiting device gets no order before this time. */
   readonly dueMs: number;
   percent: number | undefined;
@@ -41,11 +41,11 @@ export interface DeviceRow {
   /** Start of the period in which the device could have confirmed its order, but has been silent. */
   quietSinceMs: number;
   /** Number of consecutive checks or attempts without a result, for the exponential backoff. */
-  pauses: number;
+  backoffCount: number;
   /** Number of times that the current order was sent. */
-  sends: number;
+  sendCount: number;
   /** True if the device has come online since the last check began. */
-  hasReturned: boolean;
+  hasReconnected: boolean;
   /**
    * True if the download may have been interrupted: the device has reconnected, or the leader has changed, since the
    * device last received or requested its order, or requested a chunk.
@@ -55,7 +55,7 @@ export interface DeviceRow {
    * Some devices request their order instead of waiting for a command. True while such a request is being handled. The
    * order then goes into the reply, and is not also sent as a command.
    */
-  isAsking: boolean;
+  isAwaitingReply: boolean;
 }
 
 /** The stored form of a row. See docs/reference/formats.md. */
@@ -169,20 +169,20 @@ export class DeviceRows {
       attempt,
       round,
       orderedMs,
-      delayMs,
-      has: hasOrder ? 'yes' : 'maybe',
+      resendDelayMs: delayMs,
+      orderReceived: hasOrder ? 'yes' : 'maybe',
       reason,
       isOnline: false,
-      work: undefined,
+      inFlight: undefined,
       dueMs: 0,
       percent: undefined,
       deadlineMs: 0,
       quietSinceMs: 0,
-      pauses: 0,
-      sends: 0,
-      hasReturned: false,
+      backoffCount: 0,
+      sendCount: 0,
+      hasReconnected: false,
       isInterrupted: false,
-      isAsking: false,
+      isAwaitingReply: false,
     };
     this.all.push(row);
     this.#byName.set(device, row);
@@ -191,19 +191,19 @@ export class DeviceRows {
   }
 
   change(row: DeviceRow, changes: Partial<DeviceRow>): void {
-    const { state, has } = row;
+    const { state, orderReceived: has } = row;
     this.#updateCounts(row, -1);
     Object.assign(row, changes);
     this.#updateCounts(row, 1);
     // A row is stored again only when its state changes, or when the device is first known to have its order. Other
     // stored fields are written along with these changes.
-    if (row.state !== state || (row.has === 'yes' && has !== 'yes')) this.#markChanged(row);
+    if (row.state !== state || (row.orderReceived === 'yes' && has !== 'yes')) this.#markChanged(row);
     setMembership(this.open, row, isOpen(row));
     setMembership(this.scheduled, row, !isOpen(row) && row.dueMs > 0);
     setMembership(
       this.ready,
       row,
-      row.state === 'waiting' && row.isOnline && row.dueMs === 0 && row.work === undefined,
+      row.state === 'waiting' && row.isOnline && row.dueMs === 0 && row.inFlight === undefined,
     );
   }
 
@@ -227,8 +227,8 @@ export class DeviceRows {
 
   #updateCounts(row: DeviceRow, by: 1 | -1): void {
     this.counts[shownStateOf(row)] += by;
-    if (row.work === 'look') this.checksInFlight += by;
-    if (row.work === 'look' && row.state === 'waiting' && row.isOnline) this.candidateChecks += by;
+    if (row.inFlight === 'look') this.checksInFlight += by;
+    if (row.inFlight === 'look' && row.state === 'waiting' && row.isOnline) this.candidateChecks += by;
     // Round 0 means that the device has no order.
     if (row.round === 0) return;
     const round = this.#rounds.get(row.round) ?? { ordered: 0, failed: 0 };
@@ -244,7 +244,16 @@ function setMembership(rows: Set<DeviceRow>, row: DeviceRow, isIn: boolean): voi
   else rows.delete(row);
 }
 
-function toStoredRow({ device, state, attempt, round, orderedMs, has, delayMs, reason }: DeviceRow): StoredRow {
+function toStoredRow({
+  device,
+  state,
+  attempt,
+  round,
+  orderedMs,
+  orderReceived: has,
+  resendDelayMs: delayMs,
+  reason,
+}: DeviceRow): StoredRow {
   if (reason !== undefined) return [device, state, attempt, round, orderedMs, has === 'yes', delayMs, reason];
   return round === 0 ? [device, state, attempt] : [device, state, attempt, round, orderedMs, has === 'yes', delayMs];
 }

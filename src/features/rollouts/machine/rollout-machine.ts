@@ -22,13 +22,13 @@ export interface RolloutEnvironment extends DeviceQuirks {
   /** Returns the name of a newer rollout that includes the device. */
   readonly findNewer: (device: string) => string | undefined;
   /** Returns true if another rollout has an open order for the device. */
-  readonly isBusy: (device: string) => boolean;
+  readonly hasOpenOrder: (device: string) => boolean;
   /** Counts the open orders of earlier rollouts of the same document. */
-  readonly countEarlier: () => number;
+  readonly countEarlierOpenOrders: () => number;
 }
 
 /** An order that may not have arrived is resent after the device has been online and silent for this long. */
-export const quietMs = 30_000;
+export const resendAfterSilenceMs = 30_000;
 const sendsMax = 3;
 /** Time within which a device that retries by itself must report new progress. After that, its failure is final. */
 const deviceRetryMs = 10_000;
@@ -36,7 +36,7 @@ const noReason = 'the device gave no reason';
 const concurrentChecksMax = 64;
 /** Maximum number of devices that become ready in one step. It bounds the work when a whole fleet connects together. */
 const readyPerStepMax = 10_000;
-const checkBackoff = { backoffMs: 2000, backoffMaxMs: quietMs };
+const checkBackoff = { backoffMs: 2000, backoffMaxMs: resendAfterSilenceMs };
 const attemptBackoff = { backoffMs: 1000, backoffMaxMs: 300_000 };
 /**
  * The failure rate of a large wave is computed over at least this many orders, so that its first failure does not halt
@@ -83,7 +83,7 @@ export class RolloutMachine {
   readonly #orders: DeviceRow[] = [];
   #head: RolloutHead;
   /** True once this leader has listed the devices with the current filter. Until then, no order is issued. */
-  #isListed = false;
+  #hasListedDevices = false;
   /** Time of the last scan of `rows.scheduled`. */
   #lastScanMs = 0;
 
@@ -109,7 +109,7 @@ export class RolloutMachine {
     const nowMs = this.#environment.nowMs();
     if (state !== 'running') return haltReason ?? state;
     if (this.fileError !== undefined) return this.fileError;
-    if (!this.#isListed) return 'it lists the devices';
+    if (!this.#hasListedDevices) return 'it lists the devices';
     if (nowMs < waveStartMs) return 'it waits between two waves';
     const isWithinHours =
       settings.hours === undefined || isInHours(settings, nowMs + this.#environment.offsetMs(nowMs));
@@ -126,10 +126,16 @@ export class RolloutMachine {
     if (!isOpen(row)) return row;
     const nowMs = this.#environment.nowMs();
     // If the device has its order, keep the original deadline. Otherwise the order may have to be resent after
-    // `quietMs`, and the timeout counts from then.
-    const endMs = (row.has === 'yes' ? row.orderedMs + row.delayMs : nowMs + quietMs) + this.#head.settings.timeoutMs;
+    // `resendAfterSilenceMs`, and the timeout counts from then.
+    const endMs =
+      (row.orderReceived === 'yes' ? row.orderedMs + row.resendDelayMs : nowMs + resendAfterSilenceMs) +
+      this.#head.settings.timeoutMs;
     row.isInterrupted = true;
-    this.rows.change(row, { dueMs: nowMs, quietSinceMs: nowMs, deadlineMs: Math.max(endMs, nowMs + quietMs) });
+    this.rows.change(row, {
+      dueMs: nowMs,
+      quietSinceMs: nowMs,
+      deadlineMs: Math.max(endMs, nowMs + resendAfterSilenceMs),
+    });
     return row;
   }
 
@@ -150,7 +156,7 @@ export class RolloutMachine {
    * connect. It extends the deadlines, so that each open order has its full timeout afterwards.
    */
   onSuspended(): void {
-    const deadlineMs = this.#environment.nowMs() + quietMs + this.#head.settings.timeoutMs;
+    const deadlineMs = this.#environment.nowMs() + resendAfterSilenceMs + this.#head.settings.timeoutMs;
     for (const row of this.rows.open) this.rows.change(row, { deadlineMs });
   }
 
@@ -190,7 +196,9 @@ export class RolloutMachine {
 
   /** Whether an order that was issued and stored may still be sent. The driver asks immediately before sending. */
   maySend(row: DeviceRow): boolean {
-    return row.state === 'ordered' && row.has !== 'yes' && !row.isAsking && this.blockedReason === undefined;
+    return (
+      row.state === 'ordered' && row.orderReceived !== 'yes' && !row.isAwaitingReply && this.blockedReason === undefined
+    );
   }
 
   /**
@@ -209,7 +217,7 @@ export class RolloutMachine {
 
   /** Called after a listing. `isComplete` is false if devices were omitted. */
   onListEnd(isComplete: boolean): void {
-    this.#isListed = true;
+    this.#hasListedDevices = true;
     this.#evaluateWave();
     if (isComplete && this.hasNoWorkLeft) this.#updateHead({ state: 'done' });
   }
@@ -218,7 +226,7 @@ export class RolloutMachine {
     const nowMs = this.#environment.nowMs();
     this.rows.change(row, { isOnline });
     if (!isOnline) return;
-    this.rows.change(row, { hasReturned: true, isInterrupted: true, pauses: 0, quietSinceMs: nowMs });
+    this.rows.change(row, { hasReconnected: true, isInterrupted: true, backoffCount: 0, quietSinceMs: nowMs });
     if (isUnfinished(row)) this.rows.change(row, { dueMs: nowMs + afterConnectMs });
   }
 
@@ -238,21 +246,25 @@ export class RolloutMachine {
     }
     // In some protocols, a device that fails without a reason restarts its update by itself. Give it time for that.
     if (state === 'failed' && error === undefined && this.#environment.retriesItself === true) {
-      this.rows.change(row, { state: 'downloading', has: 'yes', dueMs: this.#environment.nowMs() + deviceRetryMs });
+      this.rows.change(row, {
+        state: 'downloading',
+        orderReceived: 'yes',
+        dueMs: this.#environment.nowMs() + deviceRetryMs,
+      });
     } else if (state === 'failed') this.#finishRow(row, 'failed', error ?? noReason);
     else if (state === 'installing' || row.state !== 'installing') {
-      this.rows.change(row, { state, has: 'yes', percent });
+      this.rows.change(row, { state, orderReceived: 'yes', percent });
     }
   }
 
   /** Completes a check. `snapshot` is undefined if the check failed. */
   onChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
-    this.rows.change(row, { work: undefined });
+    this.rows.change(row, { inFlight: undefined });
     if (snapshot?.hasVersion === true) this.onVersion(row);
-    if (isOpen(row)) this.#onOpenChecked(row, snapshot);
-    else if (row.state === 'waiting') this.#onWaitingChecked(row, snapshot);
-    else if (row.state === 'failed' && row.pauses < lateChecksMax) this.#backOff(row);
-    row.isAsking = false;
+    if (isOpen(row)) this.#onUpdatingDeviceChecked(row, snapshot);
+    else if (row.state === 'waiting') this.#onWaitingDeviceChecked(row, snapshot);
+    else if (row.state === 'failed' && row.backoffCount < lateChecksMax) this.#backOff(row);
+    row.isAwaitingReply = false;
   }
 
   /**
@@ -261,20 +273,20 @@ export class RolloutMachine {
    */
   onSent(row: DeviceRow, outcome: SendOutcome): void {
     const nowMs = this.#environment.nowMs();
-    this.rows.change(row, { work: undefined, quietSinceMs: nowMs, isAsking: false });
+    this.rows.change(row, { inFlight: undefined, quietSinceMs: nowMs, isAwaitingReply: false });
     if (outcome.kind === 'taken') row.isInterrupted = false;
-    if (row.state !== 'ordered' || row.has === 'yes') return;
-    if (outcome.kind !== 'unsent') row.sends += 1;
+    if (row.state !== 'ordered' || row.orderReceived === 'yes') return;
+    if (outcome.kind !== 'unsent') row.sendCount += 1;
     // If no earlier send can have arrived, the outcome is certain: a refusal fails the device, and an unsent order is
     // withdrawn, so that the device waits for a new one.
-    if (row.has === 'no' && outcome.kind === 'refused') this.#finishRow(row, 'failed', outcome.reason);
-    else if (row.has === 'no' && outcome.kind === 'unsent') {
+    if (row.orderReceived === 'no' && outcome.kind === 'refused') this.#finishRow(row, 'failed', outcome.reason);
+    else if (row.orderReceived === 'no' && outcome.kind === 'unsent') {
       this.rows.change(row, { state: 'waiting', round: 0, orderedMs: 0 });
       this.#backOff(row);
     } else {
       // A device may refuse a resent order because it is working on the first one.
       const has = outcome.kind === 'taken' || outcome.kind === 'refused' ? 'yes' : 'maybe';
-      this.rows.change(row, { has, pauses: 0 });
+      this.rows.change(row, { orderReceived: has, backoffCount: 0 });
     }
   }
 
@@ -284,20 +296,20 @@ export class RolloutMachine {
    */
   onPull(row: DeviceRow): boolean {
     row.isInterrupted = false;
-    if (row.state === 'ordered' && row.has !== 'yes') {
+    if (row.state === 'ordered' && row.orderReceived !== 'yes') {
       const nowMs = this.#environment.nowMs();
-      this.rows.change(row, { has: 'maybe', quietSinceMs: nowMs });
-      if (row.sends < sendsMax && this.blockedReason === undefined) {
-        row.sends += 1;
+      this.rows.change(row, { orderReceived: 'maybe', quietSinceMs: nowMs });
+      if (row.sendCount < sendsMax && this.blockedReason === undefined) {
+        row.sendCount += 1;
         this.#restartTimeout(row, nowMs);
       }
     }
     // If a check or a send is in flight, the reply to the device's request has to wait for it. Mark the row, so that
     // the order is not sent as a command as well.
-    row.isAsking = row.work !== undefined;
-    if (row.state !== 'waiting' || row.work !== undefined || this.blockedReason !== undefined) return false;
+    row.isAwaitingReply = row.inFlight !== undefined;
+    if (row.state !== 'waiting' || row.inFlight !== undefined || this.blockedReason !== undefined) return false;
     if (this.#countCapacity() <= this.rows.candidateChecks) return false;
-    this.rows.change(row, { isOnline: true, isAsking: true });
+    this.rows.change(row, { isOnline: true, isAwaitingReply: true });
     this.#beginCheck(row);
     return true;
   }
@@ -308,7 +320,8 @@ export class RolloutMachine {
    */
   mayReplyToPull(row: DeviceRow): boolean {
     const isWorking =
-      row.has === 'yes' && this.#environment.nowMs() < row.orderedMs + row.delayMs + this.#head.settings.timeoutMs;
+      row.orderReceived === 'yes' &&
+      this.#environment.nowMs() < row.orderedMs + row.resendDelayMs + this.#head.settings.timeoutMs;
     return isOpen(row) && (isWorking || this.blockedReason === undefined);
   }
 
@@ -333,7 +346,7 @@ export class RolloutMachine {
     const { state, wave, settings: previous } = this.#head;
     const isSameFilter =
       JSON.stringify([previous.labels, previous.devices]) === JSON.stringify([settings.labels, settings.devices]);
-    this.#isListed &&= isSameFilter;
+    this.#hasListedDevices &&= isSameFilter;
     const next = state === 'done' && !isSameFilter ? 'running' : state;
     this.#updateHead({ settings, state: next, wave: Math.min(wave, settings.waves.length - 1) });
   }
@@ -360,7 +373,7 @@ export class RolloutMachine {
     const attempt = row.attempt + 1;
     // Assume that the device is online. The check before the order verifies that.
     this.rows.change(row, { state: 'waiting', attempt, round: 0, orderedMs: 0, reason: undefined, isOnline: true });
-    this.rows.change(row, { pauses: 0, dueMs: 0 });
+    this.rows.change(row, { backoffCount: 0, dueMs: 0 });
     if (this.#head.state === 'done') this.#updateHead({ state: 'running' });
   }
 
@@ -378,11 +391,11 @@ export class RolloutMachine {
   }
 
   #isDue(row: DeviceRow, nowMs: number): boolean {
-    return row.work === undefined && row.dueMs <= nowMs && this.rows.checksInFlight < concurrentChecksMax;
+    return row.inFlight === undefined && row.dueMs <= nowMs && this.rows.checksInFlight < concurrentChecksMax;
   }
 
   #beginCheck(row: DeviceRow): DeviceRow {
-    this.rows.change(row, { work: 'look', dueMs: 0, hasReturned: false });
+    this.rows.change(row, { inFlight: 'look', dueMs: 0, hasReconnected: false });
     return row;
   }
 
@@ -396,7 +409,7 @@ export class RolloutMachine {
   }
 
   #countCapacity(): number {
-    const free = this.#head.settings.atOnce - this.rows.open.size - this.#environment.countEarlier();
+    const free = this.#head.settings.atOnce - this.rows.open.size - this.#environment.countEarlierOpenOrders();
     return Math.min(free, this.#countWaveRemainder());
   }
 
@@ -418,7 +431,7 @@ export class RolloutMachine {
       const haltReason = `${failed} of ${ordered} devices have failed in wave ${wave + 1}, which is more than ${settings.failedPercentMax}%`;
       this.#updateHead({ state: 'halted', haltReason });
     } else if (
-      this.#isListed &&
+      this.#hasListedDevices &&
       this.rows.open.size === 0 &&
       this.rows.waiting > 0 &&
       this.#countWaveRemainder() === 0
@@ -428,26 +441,26 @@ export class RolloutMachine {
     }
   }
 
-  #onWaitingChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
+  #onWaitingDeviceChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
     if (snapshot === undefined) return this.#backOff(row);
     if (snapshot.leftBecause !== undefined) return this.#finishRow(row, 'skipped', snapshot.leftBecause);
     if (this.#cedeToNewer(row, snapshot.newer)) return;
     // If the device connected during the check, it stays online and is checked again soon.
-    if (!snapshot.isOnline) return this.rows.change(row, { isOnline: row.hasReturned });
+    if (!snapshot.isOnline) return this.rows.change(row, { isOnline: row.hasReconnected });
     this.rows.change(row, { isOnline: true });
-    if (this.#environment.isBusy(row.device)) return this.#backOff(row);
+    if (this.#environment.hasOpenOrder(row.device)) return this.#backOff(row);
     this.#evaluateWave();
     if (this.blockedReason !== undefined || this.#countCapacity() <= 0) return;
     const nowMs = this.#environment.nowMs();
     // Progress counts for this order only if it was recorded at or after `orderedMs`. So choose a time after all
     // existing progress, which belongs to an earlier update, even if the clock of the node that recorded it is ahead.
     const orderedMs = Math.floor(Math.max(nowMs, ...snapshot.progress.map(({ atMs }) => atMs + 1)));
-    const has = row.isAsking ? 'maybe' : 'no';
-    this.rows.change(row, { state: 'ordered', round: this.#head.round, orderedMs, has, sends: 0 });
+    const has = row.isAwaitingReply ? 'maybe' : 'no';
+    this.rows.change(row, { state: 'ordered', round: this.#head.round, orderedMs, orderReceived: has, sendCount: 0 });
     this.#issueOrder(row, nowMs);
   }
 
-  #onOpenChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
+  #onUpdatingDeviceChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
     const nowMs = this.#environment.nowMs();
     if (snapshot === undefined) return this.#scheduleCheck(row, nowMs);
     for (const progress of snapshot.progress) {
@@ -456,8 +469,9 @@ export class RolloutMachine {
     if (!isOpen(row)) return;
     if (this.#hasStoppedRetrying(row, snapshot, nowMs)) return this.#finishRow(row, 'failed', noReason);
     // A device that has reconnected during the check gets another one first, because it may report the new version.
-    if (nowMs >= row.deadlineMs && !row.hasReturned) {
-      const reason = row.has === 'yes' ? `it was still ${row.state} at its deadline` : 'it has not answered its order';
+    if (nowMs >= row.deadlineMs && !row.hasReconnected) {
+      const reason =
+        row.orderReceived === 'yes' ? `it was still ${row.state} at its deadline` : 'it has not answered its order';
       return this.#finishRow(row, 'failed', reason);
     }
     this.#resendOrWait(row, snapshot, nowMs);
@@ -475,9 +489,11 @@ export class RolloutMachine {
    */
   #resendOrWait(row: DeviceRow, snapshot: DeviceSnapshot, nowMs: number): void {
     if (!snapshot.isOnline) row.quietSinceMs = nowMs;
-    const isQuiet = snapshot.isPartial !== true && nowMs >= row.quietSinceMs + quietMs;
-    const mayRepeat = isQuiet && row.sends < sendsMax;
-    if (mayRepeat && this.#mayHaveDropped(row)) this.rows.change(row, { state: 'ordered', has: 'maybe' });
+    const isQuiet = snapshot.isPartial !== true && nowMs >= row.quietSinceMs + resendAfterSilenceMs;
+    const mayRepeat = isQuiet && row.sendCount < sendsMax;
+    if (mayRepeat && this.#mayHaveAbandonedDownload(row)) {
+      this.rows.change(row, { state: 'ordered', orderReceived: 'maybe' });
+    }
     if (mayRepeat && this.maySend(row)) this.#issueOrder(row, nowMs);
     else this.#scheduleCheck(row, nowMs);
   }
@@ -487,7 +503,7 @@ export class RolloutMachine {
    * interruption such as a reconnect. Silence alone is no evidence, because a device that fetches the whole file as one
    * chunk is silent for the whole download.
    */
-  #mayHaveDropped({ isInterrupted, state }: DeviceRow): boolean {
+  #mayHaveAbandonedDownload({ isInterrupted, state }: DeviceRow): boolean {
     return (
       this.#environment.dropsDownload === true &&
       isInterrupted &&
@@ -498,26 +514,29 @@ export class RolloutMachine {
 
   #scheduleCheck(row: DeviceRow, nowMs: number): void {
     // The reconnect has already scheduled a check.
-    if (row.hasReturned) return;
-    const pauseMs = retryDelayMs(checkBackoff, row.pauses);
-    const isDeliveryCertain = row.has === 'yes' && !this.#mayHaveDropped(row);
+    if (row.hasReconnected) return;
+    const pauseMs = retryDelayMs(checkBackoff, row.backoffCount);
+    const isDeliveryCertain = row.orderReceived === 'yes' && !this.#mayHaveAbandonedDownload(row);
     // The next check is at the earliest future time of these: the backoff, the deadline, and the time for a resend. If
     // no resend can be needed, that time is 0, which the filter drops.
-    const timesMs = [nowMs + pauseMs, row.deadlineMs, isDeliveryCertain ? 0 : row.quietSinceMs + quietMs];
-    this.rows.change(row, { pauses: row.pauses + 1, dueMs: Math.min(...timesMs.filter((atMs) => atMs > nowMs)) });
+    const timesMs = [nowMs + pauseMs, row.deadlineMs, isDeliveryCertain ? 0 : row.quietSinceMs + resendAfterSilenceMs];
+    this.rows.change(row, {
+      backoffCount: row.backoffCount + 1,
+      dueMs: Math.min(...timesMs.filter((atMs) => atMs > nowMs)),
+    });
   }
 
   /** Restarts the timeout of an order, because a resent order may be the first one that arrives. */
   #restartTimeout(row: DeviceRow, nowMs: number): void {
     const delayMs = Math.max(0, Math.floor(nowMs) - row.orderedMs);
-    this.rows.change(row, { delayMs, deadlineMs: nowMs + this.#head.settings.timeoutMs });
+    this.rows.change(row, { resendDelayMs: delayMs, deadlineMs: nowMs + this.#head.settings.timeoutMs });
   }
 
   #issueOrder(row: DeviceRow, nowMs: number): void {
     this.#restartTimeout(row, nowMs);
     const dueMs = Math.min(row.deadlineMs, nowMs + checkBackoff.backoffMs);
-    this.rows.change(row, { dueMs, quietSinceMs: nowMs, work: row.isAsking ? undefined : 'send' });
-    if (!row.isAsking) this.#orders.push(row);
+    this.rows.change(row, { dueMs, quietSinceMs: nowMs, inFlight: row.isAwaitingReply ? undefined : 'send' });
+    if (!row.isAwaitingReply) this.#orders.push(row);
   }
 
   /**
@@ -531,8 +550,8 @@ export class RolloutMachine {
   }
 
   #backOff(row: DeviceRow): void {
-    const dueMs = this.#environment.nowMs() + retryDelayMs(attemptBackoff, row.pauses);
-    this.rows.change(row, { dueMs, pauses: row.pauses + 1 });
+    const dueMs = this.#environment.nowMs() + retryDelayMs(attemptBackoff, row.backoffCount);
+    this.rows.change(row, { dueMs, backoffCount: row.backoffCount + 1 });
   }
 
   #finishRow(row: DeviceRow, state: 'done' | 'failed' | 'skipped' | 'replaced', reason?: string): void {

@@ -10,7 +10,7 @@ import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
-import type { KnownDevice } from './known-device.js';
+import type { DeviceAttributesSnapshot } from './known-device.js';
 
 export interface AttributesQueueDeps {
   readonly clock: Clock;
@@ -21,7 +21,7 @@ export interface AttributesQueueDeps {
    */
   readonly account: MemoryAccount | undefined;
   /** Reads a device. Rejects while the directory is unreachable. */
-  load(device: string): Promise<KnownDevice>;
+  load(device: string): Promise<DeviceAttributesSnapshot>;
   /** True if the rule has reached its concurrency limit. */
   isFull(): boolean;
 }
@@ -32,16 +32,16 @@ export interface QueueItem {
   /** True if the sender waits for the result, such as a device whose report is acknowledged only afterwards. */
   readonly isAwaited: boolean;
   /** The attributes of its device: from the cache when the item was queued, or else from the next completed read. */
-  known: KnownDevice | undefined;
+  attributes: DeviceAttributesSnapshot | undefined;
   /** Processes the item. It throws or rejects only if `isAwaited` is set. */
-  run(attributes: KnownDevice): void | Promise<void>;
+  run(attributes: DeviceAttributesSnapshot): void | Promise<void>;
 }
 
 interface QueuedItem {
   readonly item: QueueItem;
   readonly untilMs: number;
   /** Settles when an awaited item has run or is dropped. Undefined for other items. */
-  readonly end: Pending | undefined;
+  readonly completion: Pending | undefined;
 }
 
 interface DeviceQueue {
@@ -114,15 +114,15 @@ export class AttributesQueue {
     const completion = item.isAwaited ? new Pending() : undefined;
     const queued = {
       item,
-      end: completion,
+      completion: completion,
       untilMs: after(clock.now(), item.isAwaited ? awaitedMsMax : unawaitedMsMax),
     };
-    const refusal = this.#findCapacityError(item);
+    const capacityError = this.#findCapacityError(item);
     // Count the bytes even for a refused item, because `#dropItem` subtracts them.
     this.#addBytes(item.bytes);
-    if (refusal !== undefined) {
-      monitor.report(refusal);
-      this.#dropItem(queued, refusal);
+    if (capacityError !== undefined) {
+      monitor.report(capacityError);
+      this.#dropItem(queued, capacityError);
       return completion?.promise;
     }
     const existingQueue = this.#queues.get(device);
@@ -166,7 +166,7 @@ export class AttributesQueue {
     if (first === undefined) {
       this.#queues.delete(queue.device);
       this.#addBytes(-deviceBytes);
-    } else if (first.item.known === undefined) void this.#load(queue, failures);
+    } else if (first.item.attributes === undefined) void this.#load(queue, failures);
     else {
       this.#ready.add(queue);
       this.#schedule();
@@ -177,7 +177,7 @@ export class AttributesQueue {
     const { clock, monitor } = this.#deps;
     try {
       const attributes = await this.#deps.load(queue.device);
-      for (const waiting of queue.items.toArray()) if (waiting !== undefined) waiting.item.known ??= attributes;
+      for (const waiting of queue.items.toArray()) if (waiting !== undefined) waiting.item.attributes ??= attributes;
     } catch (cause) {
       if (queue.items.size === 0) return;
       const why = `events wait, because their device cannot be read: ${withoutCode(errorText(cause))}`;
@@ -217,7 +217,7 @@ export class AttributesQueue {
       if (this.#deps.isFull()) break;
       this.#ready.delete(queue);
       const waiting = queue.items.shift();
-      if (waiting?.item.known !== undefined) this.#run(waiting, waiting.item.known);
+      if (waiting?.item.attributes !== undefined) this.#run(waiting, waiting.item.attributes);
       this.#advance(queue);
       remaining -= 1;
       if (remaining === 0 || this.#turn.stepsLeft === 0) break;
@@ -225,13 +225,13 @@ export class AttributesQueue {
     this.#schedule();
   };
 
-  #run({ item, end }: QueuedItem, attributes: KnownDevice): void {
+  #run({ item, completion: end }: QueuedItem, attributes: DeviceAttributesSnapshot): void {
     this.#addBytes(-item.bytes);
     const run = async (): Promise<void> => item.run(attributes);
     run().then(end?.resolve, end?.reject ?? ((error: unknown) => this.#deps.monitor.report(error)));
   }
 
-  #dropItem({ item, end }: QueuedItem, error: ClusterError): void {
+  #dropItem({ item, completion: end }: QueuedItem, error: ClusterError): void {
     this.#addBytes(-item.bytes);
     if (end === undefined) this.#deps.monitor.lost(1, withoutCode(error.message));
     else end.reject(error);

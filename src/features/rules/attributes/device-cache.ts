@@ -11,12 +11,12 @@ import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import type { MemoryAccount } from '../quota/tenant-quota.js';
 import {
   findReportMs,
-  type KnownDevice,
+  type DeviceAttributesSnapshot,
   mergeValues,
   type ReadDevice,
   reportToValues,
-  toKnown,
-  weighKnown,
+  toAttributesSnapshot,
+  estimateSnapshotBytes,
 } from './known-device.js';
 
 /** Reads from the device directory. Each promise MUST settle in a bounded time. */
@@ -41,9 +41,9 @@ export interface AttributesLease {
   close(): void;
 }
 
-interface Entry {
+interface CacheEntry {
   /** The labels, settings, desired values and latest reported values of the device. */
-  known: KnownDevice;
+  known: DeviceAttributesSnapshot;
   bytes: number;
   /**
    * The connection state and node of the device as of the last announced change, joined into one string for comparison.
@@ -78,7 +78,7 @@ interface PendingRead {
  */
 const concurrentReadsMax = 256;
 /** A failed read holds its concurrency slot for this long, which limits the call rate during an outage. */
-const failureMs = 100;
+const failedReadPauseMs = 100;
 /** Maximum number of reads in a row, so that the events of a device that changes constantly are still evaluated. */
 const readAttemptsMax = 3;
 /** An entry becomes stale at this age, because a change notification can be lost undetected. */
@@ -113,8 +113,8 @@ export class DeviceCache {
   readonly changes: Listeners<string> = new Listeners();
   readonly #deps: DeviceCacheDeps;
   /** The entries by device name, in the order in which they were read. */
-  readonly #entries = new Map<string, Entry>();
-  readonly #pendingReads = new Map<string, PendingRead & { readonly end: Promise<KnownDevice> }>();
+  readonly #entries = new Map<string, CacheEntry>();
+  readonly #pendingReads = new Map<string, PendingRead & { readonly end: Promise<DeviceAttributesSnapshot> }>();
   /** Reads that wait for a concurrency slot. Their number is bounded by that of the waiting events. */
   readonly #slotWaiters = new BoundedQueue<() => void>(2 ** 30);
   /** Stale devices that have had an event, and are waiting for a background refresh. */
@@ -136,7 +136,7 @@ export class DeviceCache {
   #graceStartedAt = Infinity;
   /** Time of the last failed read. */
   #failedAt = -Infinity;
-  /** Number of calls of `forgetValues`. The result of a read that overlaps such a call is not cached. */
+  /** Number of calls of `clearAfterUnsubscribe`. The result of a read that overlaps such a call is not cached. */
   #valuesGeneration = 0;
   #isClosed = false;
 
@@ -148,7 +148,7 @@ export class DeviceCache {
    * Returns the cached device, or `undefined` if it must be read first. A stale entry is returned for `graceMs`, and is
    * refreshed for later events.
    */
-  find(name: string, needsValues: boolean): KnownDevice | undefined {
+  find(name: string, needsValues: boolean): DeviceAttributesSnapshot | undefined {
     const entry = this.#findUsable(name, needsValues);
     if (entry === undefined || !this.#isStale(entry)) return entry?.known;
     if (this.#isOverdue(entry) && !this.#isFailing) return undefined;
@@ -160,9 +160,9 @@ export class DeviceCache {
    * Reads a device, or joins a read in flight. The directory is called only after `ready`. Rejects if the directory is
    * unreachable, unless there is a stale entry to return.
    */
-  async load(name: string, needsValues: boolean, ready?: Promise<unknown>): Promise<KnownDevice> {
+  async load(name: string, needsValues: boolean, ready?: Promise<unknown>): Promise<DeviceAttributesSnapshot> {
     for (;;) {
-      const read = (ownedName: string, pendingRead: PendingRead): Promise<KnownDevice> =>
+      const read = (ownedName: string, pendingRead: PendingRead): Promise<DeviceAttributesSnapshot> =>
         Promise.resolve(ready).then(() => this.#readUnlessFailing(ownedName, pendingRead, needsValues));
       const known = await (this.#pendingReads.get(name)?.end ?? this.#startRead(name, read)).catch((error: unknown) => {
         const entry = this.#findUsable(name, needsValues);
@@ -239,7 +239,7 @@ export class DeviceCache {
    * Clears the cache. Call it when a rule stops subscribing to reports, because the cached latest values of those
    * devices would no longer be updated.
    */
-  forgetValues(): void {
+  clearAfterUnsubscribe(): void {
     this.#valuesGeneration += 1;
     this.#clear();
   }
@@ -253,12 +253,12 @@ export class DeviceCache {
     return this.#deps.clock.now() - this.#failedAt < graceMs;
   }
 
-  #findUsable(name: string, needsValues: boolean): Entry | undefined {
+  #findUsable(name: string, needsValues: boolean): CacheEntry | undefined {
     const entry = this.#entries.get(name);
     return entry?.isOutdated === false && !(needsValues && entry.known.values === undefined) ? entry : undefined;
   }
 
-  #isOverdue({ doubtCount, readAt }: Entry): boolean {
+  #isOverdue({ doubtCount, readAt }: CacheEntry): boolean {
     this.#expireGracePeriod();
     return doubtCount < this.#overdueGeneration || this.#deps.clock.now() - readAt > staleAfterMs + graceMs;
   }
@@ -268,7 +268,7 @@ export class DeviceCache {
     [this.#overdueGeneration, this.#graceStartedAt] = [this.#staleGeneration, Infinity];
   }
 
-  #queueRefresh(name: string, entry: Entry): void {
+  #queueRefresh(name: string, entry: CacheEntry): void {
     if (entry.awaitsRepair || this.#refreshQueue.size >= refreshQueueMax) return;
     entry.awaitsRepair = true;
     this.#refreshQueue.push(copyText(name));
@@ -287,14 +287,14 @@ export class DeviceCache {
     }
   }
 
-  #isStale({ doubtCount, readAt }: Entry): boolean {
+  #isStale({ doubtCount, readAt }: CacheEntry): boolean {
     return doubtCount !== this.#staleGeneration || this.#deps.clock.now() - readAt > staleAfterMs;
   }
 
   #startRead(
     deviceName: string,
-    read: (name: string, reading: PendingRead) => Promise<KnownDevice>,
-  ): Promise<KnownDevice> {
+    read: (name: string, reading: PendingRead) => Promise<DeviceAttributesSnapshot>,
+  ): Promise<DeviceAttributesSnapshot> {
     // Copy the name, because in V8 a substring retains the whole topic.
     const name = copyText(deviceName);
     const pendingRead: PendingRead = { changeCount: 0, values: [] };
@@ -303,14 +303,14 @@ export class DeviceCache {
     return end;
   }
 
-  async #withSlot(read: () => Promise<KnownDevice>): Promise<KnownDevice> {
+  async #withSlot(read: () => Promise<DeviceAttributesSnapshot>): Promise<DeviceAttributesSnapshot> {
     if (this.#runningCount < concurrentReadsMax) this.#runningCount += 1;
     else await new Promise<void>((resolve) => void this.#slotWaiters.push(resolve));
     try {
       return await read();
     } catch (error) {
       this.#failedAt = this.#deps.clock.now();
-      await sleep(this.#deps.clock, failureMs);
+      await sleep(this.#deps.clock, failedReadPauseMs);
       throw error;
     } finally {
       const next = this.#slotWaiters.shift();
@@ -324,7 +324,11 @@ export class DeviceCache {
    * Reads a device, but returns a stale entry while the directory is failing. Events would otherwise wait for one
    * timeout after another during an outage.
    */
-  async #readUnlessFailing(name: string, pendingRead: PendingRead, needsValues: boolean): Promise<KnownDevice> {
+  async #readUnlessFailing(
+    name: string,
+    pendingRead: PendingRead,
+    needsValues: boolean,
+  ): Promise<DeviceAttributesSnapshot> {
     if (this.#isFailing) await nextTurn(this.#deps.clock);
     const entry = this.#isFailing ? this.#findUsable(name, needsValues) : undefined;
     // An entry whose desired values are still unknown is always read again.
@@ -332,7 +336,7 @@ export class DeviceCache {
     return entry.known;
   }
 
-  async #read(name: string, pendingRead: PendingRead, needsValues: boolean): Promise<KnownDevice> {
+  async #read(name: string, pendingRead: PendingRead, needsValues: boolean): Promise<DeviceAttributesSnapshot> {
     const deps = this.#deps;
     const begin = { readAt: deps.clock.now(), doubtCount: this.#staleGeneration, awaitsRepair: false };
     const [cachedEntry, valuesGeneration] = [this.#entries.get(name), this.#valuesGeneration];
@@ -340,14 +344,15 @@ export class DeviceCache {
     // Reports keep cached values current, so they are read again only if the entry is stale.
     const mustReadValues =
       cachedEntry === undefined || cachedValues === undefined ? needsValues : this.#isStale(cachedEntry);
-    const stored = mustReadValues ? await deps.readValues(name) : undefined;
+    const directoryValues = mustReadValues ? await deps.readValues(name) : undefined;
     for (let reads = 1; ; reads += 1) {
       const { changeCount } = pendingRead;
       const device = await deps.readDevice(name);
       const isOutdated = pendingRead.changeCount !== changeCount;
       if (isOutdated && reads < readAttemptsMax) continue;
-      const base = stored === undefined ? cachedValues : mergeValues(cachedValues ?? [], stored);
-      const known = toKnown(device, base && mergeValues(base, pendingRead.values));
+      const valuesBeforeRead =
+        directoryValues === undefined ? cachedValues : mergeValues(cachedValues ?? [], directoryValues);
+      const known = toAttributesSnapshot(device, valuesBeforeRead && mergeValues(valuesBeforeRead, pendingRead.values));
       if (this.#isClosed || valuesGeneration !== this.#valuesGeneration) return known;
       const desiredVersion = device.wanted?.version;
       const entry = {
@@ -366,8 +371,8 @@ export class DeviceCache {
     }
   }
 
-  #updateEntry(name: string, entry: Entry, known: KnownDevice): void {
-    const bytes = entryBytes + 2 * name.length + weighKnown(known);
+  #updateEntry(name: string, entry: CacheEntry, known: DeviceAttributesSnapshot): void {
+    const bytes = entryBytes + 2 * name.length + estimateSnapshotBytes(known);
     this.#addBytes(bytes - entry.bytes);
     [entry.known, entry.bytes] = [known, bytes];
     const bytesMax = this.#deps.findBytesMax();

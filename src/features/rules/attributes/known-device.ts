@@ -1,5 +1,5 @@
 import { readField } from '../../../base/errors.js';
-import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../../base/heap-bytes.js';
 import type { DeviceInfo, DeviceWanted } from '../../devices/api.js';
 import {
   findGoodValues,
@@ -29,7 +29,7 @@ export type ReadDevice = Pick<DeviceInfo, 'state' | 'node' | 'labels' | 'setting
  * A snapshot of the device attributes that rules can read. It is built field by field, so that nothing else in a
  * directory entry can reach an expression.
  */
-export interface KnownDevice {
+export interface DeviceAttributesSnapshot {
   readonly labels: Fields;
   readonly settings: Fields;
   /** The desired values, or `undefined` if the directory does not know them yet. */
@@ -48,7 +48,10 @@ const none: Readonly<Record<string, never>> = Object.freeze({});
  * types. A string such as `"90"` or `"true"` is therefore converted to a number or a boolean, unless the product's
  * model declares the setting as text.
  */
-export function toKnown(device: ReadDevice, values: KnownDevice['values']): KnownDevice {
+export function toAttributesSnapshot(
+  device: ReadDevice,
+  values: DeviceAttributesSnapshot['values'],
+): DeviceAttributesSnapshot {
   const { labels = none, settings, isWantedUnknown, model } = device;
   const desired = isWantedUnknown === true ? undefined : (device.wanted?.values ?? none);
   const typed = Object.entries(settings ?? {}).map(
@@ -62,8 +65,8 @@ export function toKnown(device: ReadDevice, values: KnownDevice['values']): Know
 }
 
 /** Returns an upper bound for the heap size of a snapshot. */
-export function weighKnown(known: KnownDevice): number {
-  return toLiveBytes(known, Infinity, true);
+export function estimateSnapshotBytes(known: DeviceAttributesSnapshot): number {
+  return estimateMutableBytes(known, Infinity, true);
 }
 
 /**
@@ -95,7 +98,11 @@ export function mergeValues(older: readonly LastValue[], newer: readonly LastVal
  * message is a report, its own values are used there, even if the cache already has those of a newer report. That is
  * why they are merged with the highest possible time.
  */
-export function toAttributes(known: KnownDevice, names: readonly string[], { topic, value }: RuleMessage): Fields {
+export function toAttributes(
+  known: DeviceAttributesSnapshot,
+  names: readonly string[],
+  { topic, value }: RuleMessage,
+): Fields {
   const attributes: Record<string, unknown> = {};
   for (const name of names) {
     if (name === 'labels' || name === 'settings' || name === 'wanted') attributes[name] = known[name];

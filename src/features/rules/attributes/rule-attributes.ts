@@ -20,13 +20,13 @@ import type { RuleEvent } from '../machine/rule-effects.js';
 import type { AttributesLease } from './device-cache.js';
 import { findTopicDevice, hasAttributes, reportEnd } from './attribute-names.js';
 import { AttributesQueue } from './attributes-queue.js';
-import { type KnownDevice, toAttributes } from './known-device.js';
+import { type DeviceAttributesSnapshot, toAttributes } from './known-device.js';
 
 export interface RuleAttributesDeps extends Pick<RuleRunnerDeps, 'bus' | 'clock' | 'logger'> {
   readonly monitor: RuleMonitor;
   readonly quota: TenantQuota | undefined;
   /** The rule's reference to the shared device cache. */
-  readonly lease: AttributesLease;
+  readonly cacheLease: AttributesLease;
   /** True if the rule has reached its concurrency limit. */
   isFull(): boolean;
 }
@@ -49,7 +49,7 @@ type Next<Message> = (message: Message) => void | Promise<void>;
  * old version has already accepted, and its outputs (what it passes to its actions), then get their attributes at a
  * later stage.
  *
- * `RunningRule` creates one instance for all its versions, and calls `use` for each. A message passes synchronously if
+ * `RunningRule` creates one instance for all its versions, and calls `switchToVersion` for each. A message passes synchronously if
  * its device is in the `DeviceCache` and has nothing queued. Otherwise it waits in an `AttributesQueue`, which
  * preserves the order per device. Attributes that a message already has are never overwritten. If the rule reads
  * `latest`, the last reported values, this class also subscribes to the reports of its devices to keep the cached
@@ -62,11 +62,11 @@ export class RuleAttributes {
   readonly #newEvents: AttributesQueue;
   readonly #acceptedEvents: AttributesQueue;
   readonly #outputs: AttributesQueue;
-  #name = '';
+  #ruleName = '';
   /** The attributes that the current version reads. */
-  #names: readonly string[] = [];
+  #attributeNames: readonly string[] = [];
   /** True if the current version reads `latest`. */
-  #needsValues = false;
+  #needsLatestValues = false;
   #isClosed = false;
   #reports: BusSubscription | undefined;
   /** The patterns of `#reports`, joined into one string for comparison. */
@@ -78,7 +78,7 @@ export class RuleAttributes {
 
   constructor(deps: RuleAttributesDeps) {
     this.#deps = deps;
-    const load = (device: string): Promise<KnownDevice> => this.#load(device);
+    const load = (device: string): Promise<DeviceAttributesSnapshot> => this.#load(device);
     const create = (isFull: () => boolean): AttributesQueue =>
       new AttributesQueue({ ...deps, account: deps.quota?.events, load, isFull });
     this.#newEvents = create(() => deps.isFull() || this.#isBudgetLow());
@@ -98,17 +98,20 @@ export class RuleAttributes {
    * Switches to this version of the rule. If it subscribes to other topics, the queued events are dropped, because the
    * new version MUST NOT receive events from the old topics.
    */
-  use(rule: CompiledRule, hasSameTopics: boolean): void {
+  switchToVersion(rule: CompiledRule, hasSameTopics: boolean): void {
     const { names, reports } = rule.attributes;
-    [this.#name, this.#names] = [rule.name, names];
-    this.#needsValues = names.includes('latest');
+    [this.#ruleName, this.#attributeNames] = [rule.name, names];
+    this.#needsLatestValues = names.includes('latest');
     if (!hasSameTopics) this.#dropEvents();
-    this.#ready = Promise.all([this.#deps.lease.ready(), this.#subscribeToReports(this.#needsValues ? reports : [])]);
+    this.#ready = Promise.all([
+      this.#deps.cacheLease.ready(),
+      this.#subscribeToReports(this.#needsLatestValues ? reports : []),
+    ]);
   }
 
   /** Calls the listener with the name of each device whose directory entry or state has changed. */
   onChange(listener: (device: string) => void): Unlisten {
-    return this.#deps.lease.cache.changes.add(listener);
+    return this.#deps.cacheLease.cache.changes.add(listener);
   }
 
   /**
@@ -116,16 +119,16 @@ export class RuleAttributes {
    * `id` if its sender waits for the result, and `isOwn` means that this node created that id. Both are passed on
    * unchanged.
    */
-  admit(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
+  addToNewEvent(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { topic, value, headers, source, captures, facts: undefined };
     return this.#attachAndContinue(this.#newEvents, copy, id !== undefined, (one) => take(one, id, isOwn));
   }
 
-  /** Like `admit`, for an event that has been queued in the rule, possibly since an earlier version. */
-  complete(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
+  /** Like `addToNewEvent`, for an event that has been queued in the rule, possibly since an earlier version. */
+  addToAcceptedEvent(take: TakeEvent, event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     const queue = this.#acceptedEvents;
-    if (queue.isEmpty && hasAttributes(event, this.#names)) return take(event, id, isOwn);
+    if (queue.isEmpty && hasAttributes(event, this.#attributeNames)) return take(event, id, isOwn);
     const { topic, value, headers, source, captures } = event;
     const copy: BusEvent & RuleMessage = { ...event, topic, value, headers, source, captures };
     return this.#attachAndContinue(queue, copy, id !== undefined, (one) => take(one, id, isOwn));
@@ -139,16 +142,16 @@ export class RuleAttributes {
    * is not queued: its sender retries it, and the device is prefetched meanwhile. An event without an id is queued, and
    * passed to `keyed` later.
    */
-  completeForwarded(forwarded: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
+  addToForwardedEvent(forwarded: ForwardedEvent, keyed: Pick<KeyedRule, 'take'>): RuleEvent | undefined {
     const { event, id } = forwarded;
     const queue = this.#acceptedEvents;
-    const device = queue.isEmpty && hasAttributes(event, this.#names) ? undefined : this.#findDevice(event);
+    const device = queue.isEmpty && hasAttributes(event, this.#attributeNames) ? undefined : this.#findDevice(event);
     if (device === undefined) return event;
     const attributes = this.#findCached(device);
-    if (!queue.has(device) && hasAttributes(event, this.#names)) return event;
+    if (!queue.has(device) && hasAttributes(event, this.#attributeNames)) return event;
     if (!queue.has(device) && attributes !== undefined) return this.#attach(event, attributes);
     if (id === undefined) void this.#attachAndContinue(queue, event, false, (one) => keyed.take(forwarded.key, one));
-    else void this.#ready.then(() => this.#deps.lease.cache.prefetch(device, this.#needsValues));
+    else void this.#ready.then(() => this.#deps.cacheLease.cache.prefetch(device, this.#needsLatestValues));
     return undefined;
   }
 
@@ -159,7 +162,7 @@ export class RuleAttributes {
    */
   runOutput(output: RuleMessage, run: RunActions, findDevice: () => string | undefined): Promise<void> | undefined {
     const queue = this.#outputs;
-    if (queue.isEmpty && hasAttributes(output, this.#names)) return run(output);
+    if (queue.isEmpty && hasAttributes(output, this.#attributeNames)) return run(output);
     const device = this.#findDevice(output) ?? findDevice();
     const running =
       device === undefined
@@ -197,7 +200,7 @@ export class RuleAttributes {
     this.#dropEvents();
     this.#outputs.drop();
     void this.#subscribeToReports([]);
-    this.#deps.lease.close();
+    this.#deps.cacheLease.close();
   }
 
   #dropEvents(): void {
@@ -205,25 +208,25 @@ export class RuleAttributes {
     this.#acceptedEvents.drop();
   }
 
-  #findCached(device: string): KnownDevice | undefined {
-    const attributes = this.#deps.lease.cache.find(device, this.#needsValues);
+  #findCached(device: string): DeviceAttributesSnapshot | undefined {
+    const attributes = this.#deps.cacheLease.cache.find(device, this.#needsLatestValues);
     return attributes === undefined || this.#isDesiredMissing(attributes) ? undefined : attributes;
   }
 
-  async #load(device: string): Promise<KnownDevice> {
-    const attributes = await this.#deps.lease.cache.load(device, this.#needsValues, this.#ready);
+  async #load(device: string): Promise<DeviceAttributesSnapshot> {
+    const attributes = await this.#deps.cacheLease.cache.load(device, this.#needsLatestValues, this.#ready);
     if (this.#isDesiredMissing(attributes)) {
       throw new ClusterError('unavailable', 'its desired values are out of reach');
     }
     return attributes;
   }
 
-  #isDesiredMissing({ wanted }: KnownDevice): boolean {
-    return wanted === undefined && this.#names.includes('wanted');
+  #isDesiredMissing({ wanted }: DeviceAttributesSnapshot): boolean {
+    return wanted === undefined && this.#attributeNames.includes('wanted');
   }
 
   #findDevice({ topic }: RuleMessage): string | undefined {
-    return findTopicDevice(this.#name, topic);
+    return findTopicDevice(this.#ruleName, topic);
   }
 
   #attachAndContinue<Message extends RuleMessage>(
@@ -238,7 +241,7 @@ export class RuleAttributes {
     // If the event is a report, apply it to the cache here too, so that the device's next event sees its values. The
     // separate report subscription may get it too late for that. It may also have got it before the device was being
     // read, when the cache ignored it.
-    if (this.#needsValues && queue === this.#newEvents) this.#onReport(device, message);
+    if (this.#needsLatestValues && queue === this.#newEvents) this.#onReport(device, message);
     return passed;
   }
 
@@ -248,32 +251,32 @@ export class RuleAttributes {
     { message, isAwaited }: { readonly message: Message; readonly isAwaited: boolean },
     next: Next<Message>,
   ): Promise<void> | undefined {
-    const isComplete = hasAttributes(message, this.#names);
+    const isComplete = hasAttributes(message, this.#attributeNames);
     if (isComplete && !queue.has(device)) return next(message) ?? undefined;
     const attributes = this.#findCached(device);
     const mustWait = queue.has(device) || (queue === this.#newEvents && this.#isBudgetLow());
     if (attributes !== undefined && !mustWait) return next(this.#attach(message, attributes)) ?? undefined;
-    const run = (read: KnownDevice): void | Promise<void> => next(this.#attach(message, read));
-    return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, known: attributes, run });
+    const run = (read: DeviceAttributesSnapshot): void | Promise<void> => next(this.#attach(message, read));
+    return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, attributes: attributes, run });
   }
 
   /** True if the tenant's budget is too low to pay for joining the latest values to an event. */
   #isBudgetLow(): boolean {
-    return this.#needsValues && this.#deps.quota?.budget.isLowFor('event') === true;
+    return this.#needsLatestValues && this.#deps.quota?.budget.isLowFor('event') === true;
   }
 
-  #attach<Message extends RuleMessage>(message: Message, attributes: KnownDevice): Message {
-    if (this.#needsValues && !this.#isBudgetLow()) {
+  #attach<Message extends RuleMessage>(message: Message, attributes: DeviceAttributesSnapshot): Message {
+    if (this.#needsLatestValues && !this.#isBudgetLow()) {
       this.#deps.quota?.budget.spendOutsideEvaluation(
         Math.min(latestStepsMax, toHeapBytes(attributes.values) / latestBytesPerStep),
       );
     }
-    return { ...message, facts: Object.assign(toAttributes(attributes, this.#names, message), message.facts) };
+    return { ...message, facts: Object.assign(toAttributes(attributes, this.#attributeNames, message), message.facts) };
   }
 
   #onReport(device: string | undefined, report: RuleMessage): void {
     if (device === undefined || !report.topic.endsWith(reportEnd)) return;
-    this.#deps.lease.cache.onReport(device, report.value, findOrder(report, this.#deps.clock.wallMs()));
+    this.#deps.cacheLease.cache.onReport(device, report.value, findOrder(report, this.#deps.clock.wallMs()));
   }
 
   /**
@@ -281,18 +284,18 @@ export class RuleAttributes {
    * receives all reports.
    */
   async #subscribeToReports(patterns: readonly string[]): Promise<void> {
-    const { bus, logger, lease } = this.#deps;
+    const { bus, logger, cacheLease: lease } = this.#deps;
     if (patterns.join('\n') !== this.#subscribedPatterns) {
       this.#subscribedPatterns = patterns.join('\n');
       this.#reports?.stop();
-      if (this.#reports !== undefined) lease.cache.forgetValues();
+      if (this.#reports !== undefined) lease.cache.clearAfterUnsubscribe();
       const markStale = (): void => lease.cache.markStale();
-      const options = { id: `rule ${this.#name} reports`, onGap: markStale, onDropped: markStale };
+      const options = { id: `rule ${this.#ruleName} reports`, onGap: markStale, onDropped: markStale };
       const take = (event: BusEvent): void => this.#onReport(this.#findDevice(event), event);
       this.#reports = patterns.length === 0 ? undefined : bus.subscribe(patterns, take, options);
     }
     await this.#reports?.ready({ scope: 'cluster' }).catch((error: unknown) => {
-      logger.debug('not all nodes know yet that a rule follows reports', { rule: this.#name, error });
+      logger.debug('not all nodes know yet that a rule follows reports', { rule: this.#ruleName, error });
     });
   }
 }

@@ -27,12 +27,17 @@ export function listArrivalProducts(text: string): readonly string[] {
 
 /**
  * Returns a warning if a rule uses the arrival time for readings that have their own timestamps. `products` comes from
- * `listArrivalProducts`. `timed` are the products whose readings have timestamps. It contains `*` if a protocol
+ * `listArrivalProducts`. `productsWithTimestamps` are the products whose readings have timestamps. It contains `*` if a protocol
  * profile, which converts the messages of devices, supplies timestamps for any product.
  */
-export function findArrivalWarning(products: readonly string[], timed: ReadonlySet<string>): string | undefined {
-  const product = [...timed].find((name) => name !== '*' && (products.includes('*') || products.includes(name)));
-  if (products.length === 0 || (product === undefined && !timed.has('*'))) return undefined;
+export function findArrivalWarning(
+  products: readonly string[],
+  productsWithTimestamps: ReadonlySet<string>,
+): string | undefined {
+  const product = [...productsWithTimestamps].find(
+    (name) => name !== '*' && (products.includes('*') || products.includes(name)),
+  );
+  if (products.length === 0 || (product === undefined && !productsWithTimestamps.has('*'))) return undefined;
   const readings = product === undefined ? 'readings that come through a profile' : `the readings of ${product}`;
   return (
     `${readings} have their own time, but the running rule uses their arrival, so for late ones its results differ from ` +

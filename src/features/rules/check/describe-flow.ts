@@ -15,66 +15,66 @@ import { findChild, itemsOf, pairsOf, textOf } from '../fields/yaml-nodes.js';
  * The second argument has the definitions of all available filters and actions by field name, both built-in and custom.
  * The generator yields regularly, because a rule can have thousands of steps.
  */
-export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> {
+export function* describeFlow(text: string, stepDefinitions: RuleSteps): Sliced<RuleFlow> {
   const isSliceFull = countSteps(stepsPerSlice);
   const [document] = parseYaml(text);
   const rule = document?.tree.contents ?? null;
-  const actions = flowFields(steps).filter((name) => name !== 'retry' && name !== 'onFailure');
-  const filters = [...new Set([...Object.keys(steps), 'every'])].filter((name) => !actions.includes(name));
+  const actions = flowFields(stepDefinitions).filter((name) => name !== 'retry' && name !== 'onFailure');
+  const filters = [...new Set([...Object.keys(stepDefinitions), 'every'])].filter((name) => !actions.includes(name));
   // Builds the box for the YAML value of a field. `kind` is the name of the field, and `id` the path of the box in the
   // rule, such as `steps.2`. If the value is a list of steps, the ids of their boxes begin with the last argument. For
   // a top-level field, all three are the name of the field.
-  function* toBox(node: ParsedNode, kind: string, id: string, path: string): Sliced<FlowBox> {
+  function* toBox(node: ParsedNode, kind: string, id: string, childPath: string): Sliced<FlowBox> {
     // The built-in filter `everyMs` can also be written as `every`. The box gets the id under which the filter reports,
     // unless a custom step is called `every`.
     const box = {
-      id: id === 'every' && !Object.hasOwn(steps, id) ? 'everyMs' : id,
+      id: id === 'every' && !Object.hasOwn(stepDefinitions, id) ? 'everyMs' : id,
       kind,
-      line: document?.placeAt(node.range[0]).line ?? 1,
+      line: document?.positionAt(node.range[0]).line ?? 1,
     };
     // These fields contain a list of steps, unless a custom step has taken the name `escalate`.
-    return kind === 'steps' || kind === 'parallel' || (kind === 'escalate' && !Object.hasOwn(steps, kind))
-      ? { ...box, text: '', steps: yield* toList(node, path) }
+    return kind === 'steps' || kind === 'parallel' || (kind === 'escalate' && !Object.hasOwn(stepDefinitions, kind))
+      ? { ...box, text: '', steps: yield* toStepBoxes(node, childPath) }
       : { ...box, text: toLine(node) };
   }
   const kinds = [...actions, ...filters];
   // Builds the box for one item of a list of steps. Its kind is the first action or filter among its fields, or
   // `select` if it has none. Options such as `if` become text, and `else` and `onFailure` become nested boxes.
-  function* toStep(item: ParsedNode, id: string): Sliced<FlowBox> {
+  function* toStepBox(item: ParsedNode, id: string): Sliced<FlowBox> {
     const kind = findFields(item, kinds)[0]?.[0] ?? 'select';
     const box = yield* toBox(findChild(item, kind) ?? item, kind, id, `${id}.${kind}`);
-    const lines = findFields(item, ['name', 'after', 'if', 'forEach', 'retry']).map(([name, node]) => [
+    const textOptions = findFields(item, ['name', 'after', 'if', 'forEach', 'retry']).map(([name, node]) => [
       name,
       toLine(node),
     ]);
-    const lists: [string, FlowBox[]][] = [];
+    const nestedLists: [string, FlowBox[]][] = [];
     for (const [name, node] of findFields(item, ['else', 'onFailure'])) {
-      lists.push([name, yield* toList(node, `${id}.${name}`)]);
+      nestedLists.push([name, yield* toStepBoxes(node, `${id}.${name}`)]);
     }
-    return { ...box, ...Object.fromEntries(lines), ...Object.fromEntries(lists) };
+    return { ...box, ...Object.fromEntries(textOptions), ...Object.fromEntries(nestedLists) };
   }
-  function* toList(list: ParsedNode | undefined, path: string): Sliced<FlowBox[]> {
+  function* toStepBoxes(list: ParsedNode | undefined, path: string): Sliced<FlowBox[]> {
     const boxes: FlowBox[] = [];
     for (const item of itemsOf(list)) {
-      boxes.push(yield* toStep(item, `${path}.${boxes.length + 1}`));
+      boxes.push(yield* toStepBox(item, `${path}.${boxes.length + 1}`));
       if (isSliceFull()) yield;
     }
     return boxes;
   }
-  function* toBoxes(names: readonly string[]): Sliced<FlowBox[]> {
+  function* toTopLevelBoxes(names: readonly string[]): Sliced<FlowBox[]> {
     const boxes: FlowBox[] = [];
     for (const [name, node] of findFields(rule, names)) boxes.push(yield* toBox(node, name, name, name));
     return boxes;
   }
   return {
-    stages: yield* toBoxes([...new Set([...stages, ...filters, 'select'])]),
-    actions: yield* toBoxes(actions),
-    onFailure: yield* toList(findChild(rule, 'onFailure'), 'onFailure'),
+    stages: yield* toTopLevelBoxes([...new Set([...stageFields, ...filters, 'select'])]),
+    actions: yield* toTopLevelBoxes(actions),
+    onFailure: yield* toStepBoxes(findChild(rule, 'onFailure'), 'onFailure'),
   };
 }
 
 const stepsPerSlice = 100;
-const stages = ['from', 'at', 'total', 'time', 'each', 'with', 'where', 'window', 'aggregate', 'having', 'alarm'];
+const stageFields = ['from', 'at', 'total', 'time', 'each', 'with', 'where', 'window', 'aggregate', 'having', 'alarm'];
 
 /**
  * Returns the name and the value of those fields among `names` that a YAML map has, in the order of `names`. Letter

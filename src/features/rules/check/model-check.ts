@@ -13,9 +13,9 @@ export type FindModel = (product: string) => (ThingModel & Pick<ProductModel, 's
 type Fields = Readonly<Record<string, ValueModel>>;
 
 /** Number of name comparisons between two yields. They take a few milliseconds. */
-const stepsPerSlice = 5000;
+const comparisonsPerSlice = 5000;
 /** The cost of finding the command of a step, in name comparisons. */
-const commandSteps = 25;
+const commandLookupCost = 25;
 
 /** Returns an error message for the first name in a valid rule that is missing from the model of its product. */
 export function* findModelMismatch(text: string, findModel: FindModel): Sliced<string | undefined> {
@@ -37,9 +37,9 @@ export class ModelCheck {
   readonly #findModel: FindModel;
   readonly #document: YamlDocument;
   readonly #report: ReportError;
-  readonly #isSliceFull = countSteps(stepsPerSlice);
+  readonly #isSliceFull = countSteps(comparisonsPerSlice);
   /** The work spent on searching for name suggestions since `#isSliceFull` was last called. */
-  #suggestionSteps = 0;
+  #suggestionCost = 0;
 
   constructor(findModel: FindModel, document: YamlDocument, report: ReportError) {
     this.#findModel = findModel;
@@ -48,25 +48,25 @@ export class ModelCheck {
   }
 
   *check(rule: ParsedNode): Sliced<void> {
-    const sources = itemsOf(findChild(rule, 'from')).map((node) => this.#checkSource(node));
+    const propertiesByPattern = itemsOf(findChild(rule, 'from')).map((node) => this.#checkFromPattern(node));
     const totals = pairsOf(findChild(findChild(rule, 'total'), 'properties'));
     // Properties are checked only if every pattern in `from` names a product with a model. An event from any other
     // topic may have any property.
-    if (totals.length > 0) yield* this.#checkTotals(rule, totals, sources);
-    else if (sources.length > 0 && sources.every((source) => source !== undefined)) {
-      for (const node of scalarsOf(rule)) yield* this.#checkProperties(node, sources);
+    if (totals.length > 0) yield* this.#checkTotals(rule, totals, propertiesByPattern);
+    else if (propertiesByPattern.length > 0 && propertiesByPattern.every((source) => source !== undefined)) {
+      for (const node of scalarsOf(rule)) yield* this.#checkProperties(node, propertiesByPattern);
     }
     yield* this.#checkCommands(rule);
   }
 
-  #mustPause(steps: number): boolean {
-    const searched = this.#suggestionSteps;
-    this.#suggestionSteps = 0;
-    return this.#isSliceFull(steps + searched);
+  #mustPause(cost: number): boolean {
+    const searched = this.#suggestionCost;
+    this.#suggestionCost = 0;
+    return this.#isSliceFull(cost + searched);
   }
 
   /** Checks the event name in a `from` pattern, and returns the properties of its product, if that has a model. */
-  #checkSource(node: ParsedNode): Fields | undefined {
+  #checkFromPattern(node: ParsedNode): Fields | undefined {
     const [, product = '', topicSuffix = ''] = /^\/?device\/([^/*{]+)\/[^/]+(.*)$/.exec(textOf(node)) ?? [];
     const model = this.#findModel(segmentToText(product));
     const event = /^\/message\/event\/([^/*{,]+)$/.exec(topicSuffix)?.[1];
@@ -83,11 +83,11 @@ export class ModelCheck {
   *#checkTotals(
     rule: ParsedNode,
     totals: ReturnType<typeof pairsOf>,
-    sources: readonly (Fields | undefined)[],
+    propertiesByPattern: readonly (Fields | undefined)[],
   ): Sliced<void> {
-    const productProperties: Fields | undefined = sources.includes(undefined)
+    const productProperties: Fields | undefined = propertiesByPattern.includes(undefined)
       ? undefined
-      : Object.assign({}, ...sources);
+      : Object.assign({}, ...propertiesByPattern);
     for (const [, node] of totals.flatMap(([, total]) => pairsOf(total))) {
       const [path, [root = '']] = [textOf(node), textOf(node).split('.', 1)];
       if (productProperties?.[path] === undefined) {
@@ -103,41 +103,41 @@ export class ModelCheck {
    * Checks each path such as `value.properties.a.b` in an expression, one level at a time. If a `(` follows, the last
    * name is a method and is skipped.
    */
-  *#checkProperties(node: ParsedNode, sources: readonly Fields[], owner = 'the product'): Sliced<void> {
+  *#checkProperties(node: ParsedNode, propertiesByPattern: readonly Fields[], owner = 'the product'): Sliced<void> {
     for (const match of textOf(node).matchAll(/(?<![\w."'])((?:value|previous)\.properties\.)(\w+(?:\.\w+)*)(\()?/g)) {
       const [, head = '', path = '', call] = match;
       let offset = match.index + head.length;
-      let maps = sources;
+      let candidates = propertiesByPattern;
       for (const name of path.split('.').slice(0, call === undefined ? undefined : -1)) {
-        const inner = maps.filter((map) => Object.hasOwn(map, name)).map((map) => map[name]?.fields);
+        const inner = candidates.filter((map) => Object.hasOwn(map, name)).map((map) => map[name]?.fields);
         if (inner.length === 0) {
           const place = positionIn(this.#document, node, textOf(node), offset);
-          this.#reportIfUnknown(place, `a property of ${owner}`, name, Object.assign({}, ...maps));
+          this.#reportIfUnknown(place, `a property of ${owner}`, name, Object.assign({}, ...candidates));
         }
-        if (this.#mustPause(maps.length)) yield;
+        if (this.#mustPause(candidates.length)) yield;
         if (inner.length === 0 || !inner.every((fields) => fields !== undefined)) break;
-        maps = inner;
+        candidates = inner;
         offset += name.length + 1;
       }
     }
   }
 
   *#checkCommands(step: ParsedNode): Sliced<void> {
-    if (this.#mustPause(commandSteps)) yield;
+    if (this.#mustPause(commandLookupCost)) yield;
     for (const list of ['steps', 'parallel', 'else', 'onFailure', 'escalate']) {
       for (const item of itemsOf(findChild(step, list))) yield* this.#checkCommands(item);
     }
-    const [product, field, input] = ['product', 'name', 'input'].map((name) =>
+    const [product, commandName, input] = ['product', 'name', 'input'].map((name) =>
       findChild(findChild(step, 'command'), name),
     );
     const model = this.#findModel(textOf(product));
-    const name = textOf(field);
+    const name = textOf(commandName);
     // A name with `{` is a template, which is known only at run time.
     if (model?.commands === undefined || name === '' || name.includes('{')) return;
     if (!Object.hasOwn(model.commands, name)) {
       // Every device has the commands `read` and `write`.
       const commands = { read: {}, write: {}, ...model.commands };
-      this.#reportIfUnknown(this.#positionOf(field), `a command of ${textOf(product)}`, name, commands);
+      this.#reportIfUnknown(this.#positionOf(commandName), `a command of ${textOf(product)}`, name, commands);
     }
     // The input of the built-in `write` command consists of the properties to set.
     const fields =
@@ -149,13 +149,13 @@ export class ModelCheck {
   }
 
   #positionOf(node: ParsedNode | undefined): SourcePosition {
-    return this.#document.placeAt(node?.range[0] ?? 0);
+    return this.#document.positionAt(node?.range[0] ?? 0);
   }
 
   #reportIfUnknown(position: SourcePosition, what: string, name: string, declared: object | undefined): void {
     if (declared === undefined || Object.hasOwn(declared, name)) return;
     const names = Object.keys(declared);
-    this.#suggestionSteps += commandSteps + names.length;
+    this.#suggestionCost += commandLookupCost + names.length;
     this.#report(
       position,
       `${what} (${names.slice(0, 20).join(', ')}${names.length > 20 ? ', …' : ''})`,

@@ -24,7 +24,7 @@ import { findArrivalWarning, listArrivalProducts } from './arrival-time.js';
  * event loop turn.
  */
 const checksOf = perNode('checks of rules against products', ({ parts }) => ({
-  inTurn: createSerializer(),
+  serialize: createSerializer(),
   pause: createSharedYield(parts.clock),
 }));
 
@@ -73,22 +73,22 @@ export function listTimedProducts(node: HostNode, tenant: string | undefined): S
 }
 
 /**
- * Rechecks a running rule whenever its products change. `trouble` describes the mismatch between the rule and the
+ * Rechecks a running rule whenever its products change. `findMismatch` describes the mismatch between the rule and the
  * product models, if any. `update` switches to a new version of the rule.
  */
 export async function watchCompatibility(
   node: HostNode,
-  first: ResourceDocument,
+  initialDocument: ResourceDocument,
 ): Promise<{
-  readonly trouble: () => string | undefined;
+  readonly findMismatch: () => string | undefined;
   update(next: ResourceDocument): Promise<void>;
   stop(): void;
 }> {
-  let compatibility = new ProductCompatibility(node, first);
+  let compatibility = new ProductCompatibility(node, initialDocument);
   const stop = productsOf(node).added.add(() => void compatibility.refresh());
   await compatibility.refresh();
   return {
-    trouble: () => {
+    findMismatch: () => {
       // A product may have been deleted, which causes no notification.
       void compatibility.refresh();
       return compatibility.mismatch;
@@ -118,7 +118,7 @@ class ProductCompatibility {
     if (this.#isChecking) return;
     this.#isChecking = true;
     try {
-      while (this.#isStale()) await checksOf(this.#node).inTurn(() => this.#check());
+      while (this.#isStale()) await checksOf(this.#node).serialize(() => this.#check());
     } catch (error) {
       this.#node.parts.logger.warn('a rule was not compared with its product', { rule: this.#document.name, error });
     }

@@ -2,7 +2,7 @@ import { matchesPattern, topicToSegments } from '../../../base/topic.js';
 
 /**
  * Returns a hint for the author of a rule that seems to do nothing, such as a likely mistake in a topic. `from` has the
- * rule's patterns and `counters` its statistics, in which `in` counts all events and `unknown` those that lacked a
+ * rule's patterns and `counters` its statistics, in which `in` counts all events and `missingFieldCount` those that lacked a
  * field. `topics` is a sample of published topics, and `missingField` the last field that was missing from an event.
  */
 export function findHint(
@@ -13,14 +13,14 @@ export function findHint(
 ): string | undefined {
   const missingFieldHint = findMissingFieldHint(counters, missingField);
   if (missingFieldHint !== undefined) return missingFieldHint;
-  const { in: eventCount = 0, filtered = 0, failed = 0, late = 0, unknown = 0 } = counters;
+  const { in: eventCount = 0, filtered = 0, failed = 0, late = 0, unknown: missingFieldCount = 0 } = counters;
   if (eventCount === 0 && from.length > 0) {
     return `no event has come on ${from.join(', ')}${explainSilence(from, topics)}`;
   }
   if (eventCount === 0) return undefined;
   if (filtered === eventCount) return 'where was false for every event; scalebus rule tap shows the values';
   if (filtered + failed === eventCount) return 'no event has passed; see the last failure';
-  if (filtered + failed + unknown === eventCount) {
+  if (filtered + failed + missingFieldCount === eventCount) {
     return 'no event had the fields that the alarm reads; check their names';
   }
   if (late > eventCount / 2) return 'most events were late; check that time gives milliseconds, or raise late';
@@ -33,19 +33,32 @@ function findMissingFieldHint(
   field: string | undefined,
 ): string | undefined {
   if (field === undefined) return undefined;
-  const { in: eventCount = 0, filtered = 0, failed = 0, out = 0, unknown = 0, matched = 0 } = counters;
+  const {
+    in: eventCount = 0,
+    filtered = 0,
+    failed = 0,
+    out: outputCount = 0,
+    unknown: missingFieldCount = 0,
+    matched = 0,
+  } = counters;
   // The rule has produced no output, and every evaluation lacked a field. A new rule also evaluates the stored latest
-  // values of devices. Those count in `matched` and `unknown` but are not events, so compare with the larger total.
-  if (out === 0 && unknown >= Math.max(eventCount - failed, matched)) {
+  // values of devices. Those count in `matched` and `missingFieldCount` but are not events, so compare with the larger total.
+  if (outputCount === 0 && missingFieldCount >= Math.max(eventCount - failed, matched)) {
     return `no event had the field ${field}; check its name`;
   }
   return eventCount > 0 && filtered === eventCount ? `no event has passed, and some lacked ${field}` : undefined;
 }
 
 /** Returns a hint for a rule that some events do pass. */
-function findHintForPassed({ behind = 0, published, unheard }: Readonly<Record<string, number>>): string | undefined {
-  if (behind > 0) return 'the clock of a device was reset, so its events counted at their arrival';
-  return published !== 0 && unheard === published ? 'nobody subscribes to what the rule publishes' : undefined;
+function findHintForPassed({
+  behind: clockResetCount = 0,
+  published,
+  unheard: noSubscriberCount,
+}: Readonly<Record<string, number>>): string | undefined {
+  if (clockResetCount > 0) return 'the clock of a device was reset, so its events counted at their arrival';
+  return published !== 0 && noSubscriberCount === published
+    ? 'nobody subscribes to what the rule publishes'
+    : undefined;
 }
 
 function explainSilence(from: readonly string[], topics: readonly string[]): string {

@@ -22,7 +22,7 @@ interface OwnerResponses {
    * The responses of all rounds of queries, oldest first. Each item has the alarms of one rule on one node, the rule's
    * total number of `slots`, and the slots that this node serves (`served`), with their alarm counts.
    */
-  readonly parts: readonly OwnAlarms[];
+  readonly rulePages: readonly OwnAlarms[];
   /** True if `parts` covers every slot of every rule. */
   readonly isComplete: boolean;
   readonly hasErrors: boolean;
@@ -34,7 +34,7 @@ const pageMax = 1000;
  * How long a list retries while slots are missing. That is long enough for a planned handover between two nodes. A
  * failover takes longer, and is not awaited: the caller gets the alarms of the other slots, marked as partial.
  */
-const movingMs = 1000;
+const movingSlotsWaitMs = 1000;
 const movingBackoff: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
 
 /**
@@ -78,7 +78,7 @@ export function readAlarmCommand(command: unknown, input: unknown): AlarmCommand
 }
 
 async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Promise<AlarmPage> {
-  const { parts, isComplete, hasErrors } = await queryOwners(node, query);
+  const { rulePages: parts, isComplete, hasErrors } = await queryOwners(node, query);
   // A moving slot can appear in two responses, so the newest alarm wins. In the sort key, the space sorts before all
   // characters of a rule name.
   const newestLast = parts.flatMap(({ alarms }) => alarms).toSorted((left, right) => left.atMs - right.atMs);
@@ -115,7 +115,7 @@ async function queryOwners(
   query: ReturnType<typeof readQuery>,
 ): Promise<OwnerResponses> {
   const clock = hostParts?.clock;
-  const untilMs = (clock?.now() ?? 0) + movingMs;
+  const untilMs = (clock?.now() ?? 0) + movingSlotsWaitMs;
   const parts: OwnAlarms[] = [];
   for (let round = 0; ; round += 1) {
     const responses = await rpc.callAll(
@@ -131,7 +131,7 @@ async function queryOwners(
     const isComplete = parts.every(({ rule, slots }) => counts.get(rule)?.size === slots);
     const pauseMs = retryDelayMs(movingBackoff, round);
     if (isComplete || clock === undefined || clock.now() + pauseMs > untilMs) {
-      return { parts, isComplete, hasErrors: responses.some(({ kind }) => kind === 'error') };
+      return { rulePages: parts, isComplete, hasErrors: responses.some(({ kind }) => kind === 'error') };
     }
     await sleep(clock, pauseMs);
   }

@@ -18,7 +18,13 @@ import {
 import type { HostNode } from '../../../host/host-node.js';
 import { findBusTopic } from '../../../io/mqtt/machine/topic-map.js';
 import { eachRetained } from '../../broker/api/each-retained.js';
-import { eachSelected, findOwnRow, hasDirectory, readLatest, stateTopic } from '../../devices/api/device-attributes.js';
+import {
+  eachPageOfDevices,
+  findOwnRow,
+  hasDirectory,
+  readLatest,
+  stateTopic,
+} from '../../devices/api/device-attributes.js';
 import { nameToRef, refToName } from '../../devices/api/device-names.js';
 import { reportTopic } from '../../devices/api/device-topic.js';
 import {
@@ -38,9 +44,9 @@ const selectorsMax = 50;
 
 /**
  * Yields the topics that match the patterns and have a current value: the states and reports of devices, and retained
- * MQTT messages. Topics use the tenant's own names. Implements `RuleHost.eachPresent`.
+ * MQTT messages. Topics use the tenant's own names. Implements `RuleHost.listCurrentTopics`.
  */
-export async function* eachPresent(
+export async function* listCurrentTopics(
   node: HostNode,
   tenant: string | undefined,
   patternStrings: readonly string[],
@@ -51,12 +57,12 @@ export async function* eachPresent(
     const segments = topicToSegments(topic);
     return patterns.some(({ text }) => matchesPattern(text, segments));
   };
-  const ofDevices = [...patternsBelow('device'), ...patternsBelow('device-state')];
-  if (ofDevices.length > 0 && hasDirectory(node)) {
-    const selectors = [...new Set(ofDevices.map(toSelector))];
+  const devicePatterns = [...patternsBelow('device'), ...patternsBelow('device-state')];
+  if (devicePatterns.length > 0 && hasDirectory(node)) {
+    const selectors = [...new Set(devicePatterns.map(toSelector))];
     const scope = (selectors.length > selectorsMax ? ['*'] : selectors).map((one) => toClusterName(tenant, one));
-    for await (const page of eachSelected(node, scope, 1000)) {
-      const offlineParents = await findGoneParents(node, patternsBelow('device-state').length > 0 ? page : []);
+    for await (const page of eachPageOfDevices(node, scope, 1000)) {
+      const offlineParents = await findOfflineParents(node, patternsBelow('device-state').length > 0 ? page : []);
       yield* page.flatMap((info) => toTopics(node, tenant, info, offlineParents)).filter(matches);
     }
   }
@@ -97,9 +103,9 @@ function toFilter({ segments: [, ...segments] }: TopicPattern): string {
  * A child device is connected through a parent, such as a gateway, and has the reason `parent-offline` whenever that
  * parent disconnects. It may reconnect unless the parent is in the given set of parents that are really offline.
  */
-function mayReconnect({ reason, via }: DeviceInfo, goneParents: ReadonlySet<string>): boolean {
+function mayReconnect({ reason, via }: DeviceInfo, offlineParents: ReadonlySet<string>): boolean {
   // `via` is the parent through which the device was connected.
-  if (reason === 'parent-offline') return via !== undefined && !goneParents.has(via);
+  if (reason === 'parent-offline') return via !== undefined && !offlineParents.has(via);
   return reason === 'stopping' || reason === 'node-lost';
 }
 
@@ -107,15 +113,17 @@ function mayReconnect({ reason, via }: DeviceInfo, goneParents: ReadonlySet<stri
  * Returns the parents of these devices that are really offline. A parent that has only lost its cluster node, and may
  * reconnect, is not included.
  */
-async function findGoneParents(node: HostNode, devices: readonly DeviceInfo[]): Promise<ReadonlySet<string>> {
+async function findOfflineParents(node: HostNode, devices: readonly DeviceInfo[]): Promise<ReadonlySet<string>> {
   const parents = [...new Set(devices.flatMap(({ reason, via }) => (reason === 'parent-offline' ? (via ?? []) : [])))];
-  const gone = new Set<string>();
+  const offlineParents = new Set<string>();
   for (let at = 0; at < parents.length; at += selectorsMax) {
-    for await (const page of eachSelected(node, parents.slice(at, at + selectorsMax), selectorsMax)) {
-      for (const info of page) if (info.state !== 'online' && !mayReconnect(info, gone)) gone.add(info.device);
+    for await (const page of eachPageOfDevices(node, parents.slice(at, at + selectorsMax), selectorsMax)) {
+      for (const info of page) {
+        if (info.state !== 'online' && !mayReconnect(info, offlineParents)) offlineParents.add(info.device);
+      }
     }
   }
-  return gone;
+  return offlineParents;
 }
 
 /** Returns the state topic and the report topic of a device. */
@@ -123,7 +131,7 @@ function toTopics(
   node: HostNode,
   tenant: string | undefined,
   info: DeviceInfo,
-  goneParents: ReadonlySet<string>,
+  offlineParents: ReadonlySet<string>,
 ): PresentTopic[] {
   const visibleInfo = tenant === undefined ? info : findOwnRow(info, tenant);
   if (visibleInfo === undefined) return [];
@@ -147,7 +155,7 @@ function toTopics(
     topics.push({
       topic: stateTopic({ product, id }),
       sinceMs,
-      mayReturn: mayReconnect(info, goneParents),
+      mayReconnect: mayReconnect(info, offlineParents),
       read: async () => ({ whole, parts: [{ value: whole, headers: {} }] }),
     });
   }
@@ -171,14 +179,19 @@ function toReports(
   { properties, timesMs, orders, replaced = [] }: OrderedValues,
 ): Awaited<ReturnType<PresentTopic['read']>> {
   const { product, id } = nameToRef(name);
-  const byName = new Map(orders);
-  const last = Object.entries(timesMs).map(
+  const orderByProperty = new Map(orders);
+  const latestValues = Object.entries(timesMs).map(
     ([property, timeMs]) =>
-      [property, timeMs, properties[property], byName.get(property) ?? ([0, 1, timeMs, timeMs] as const)] as const,
+      [
+        property,
+        timeMs,
+        properties[property],
+        orderByProperty.get(property) ?? ([0, 1, timeMs, timeMs] as const),
+      ] as const,
   );
   // For a property that a report has set to `null`, `replaced` has the value from before. Its report is reconstructed
   // too.
-  const values = [...replaced, ...last].map(([property, timeMs, value, order]) => ({
+  const values = [...replaced, ...latestValues].map(([property, timeMs, value, order]) => ({
     property,
     timeMs,
     value,

@@ -14,7 +14,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
 import { actionServicesOf } from './action-services.js';
 import { createDeviceFeed } from '../totals/device-feed.js';
-import { eachPresent, readReports } from './each-present.js';
+import { listCurrentTopics, readReports } from './each-present.js';
 import { createLocalHost } from './local-host.js';
 import { nodeAttributesOf } from './node-attributes.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
@@ -53,15 +53,15 @@ interface NodeRunners {
     Omit<
       RuleHost,
       | 'findRemovals'
-      | 'openFacts'
+      | 'openAttributes'
       | 'openUptime'
       | 'eachPresent'
       | 'readReports'
       | 'devices'
-      | 'notes'
+      | 'history'
       | 'findModel'
       | 'logAtDevice'
-      | 'concerns'
+      | 'health'
       | 'heapLimitBytes'
       | 'queues'
     >
@@ -101,27 +101,27 @@ export async function startRunner(
     sinks: nodeSinksOf(node),
     // Without replication, a rule stores nothing extra for the reports that it accepts. With replication, the state for
     // a key of a rule never has two owners.
-    isPlain: durablePublisherOf(node) === undefined,
+    isUnreplicated: durablePublisherOf(node) === undefined,
     isStrict: replicationFactorOf(node) !== undefined,
     host: {
       ...host,
       findRemovals: createFindRemovals(node, tenant),
       // Opens the cache of device attributes, such as labels and settings.
-      openFacts: (quota: TenantQuota | undefined) => nodeAttributesOf(node).open(tenant, quota),
+      openAttributes: (quota: TenantQuota | undefined) => nodeAttributesOf(node).open(tenant, quota),
       // Lists the topics that already have a value, on which a new rule evaluates its alarm.
-      eachPresent: (patterns: readonly string[]) => eachPresent(node, tenant, patterns),
+      eachPresent: (patterns: readonly string[]) => listCurrentTopics(node, tenant, patterns),
       readReports: (device: string) => outsideCalls(() => readReports(node, device)),
       devices: createDeviceFeed(node, tenant),
       openUptime: () => uptimeOf(node),
       // Writes alarm changes to the device history.
-      notes: historyNotesOf(node),
+      history: historyNotesOf(node),
       findModel: (product: string) => productsOf(node).find(product)?.model,
       logAtDevice: (device: string, text: string) =>
         void outsideCalls(() => logRuleFailure(node, device, text)).catch((error: unknown) =>
           parts.logger.debug('the failure of a rule was not logged at its device', { device, error }),
         ),
       // The node's health warnings.
-      concerns: healthOf(node),
+      health: healthOf(node),
       queues: receiversOf(node),
       ...hostOverrides,
     },
@@ -170,7 +170,7 @@ function removeMetrics({ parts: { metrics } }: HostNode, runner: RuleRunner): vo
  * counters of 10,000 idle rules would take half a core.
  */
 function readIfChanged(runner: RuleRunner): () => readonly CounterReading[] {
-  const totals = new Map<string, number>();
+  const lastCounterSums = new Map<string, number>();
   return () =>
     runner.stats().flatMap((stats) => {
       const { name, counters } = stats;
@@ -178,8 +178,8 @@ function readIfChanged(runner: RuleRunner): () => readonly CounterReading[] {
       // A Prometheus counter must never decrease, so `out` is not exported. It is not part of the sum either, where its
       // decrease would hide the increase of `failed`.
       const total = Object.values(counters).reduce((sum, count) => sum + count, -counters.out);
-      if (totals.get(name) === total) return stateToReadings(stats);
-      totals.set(name, total);
+      if (lastCounterSums.get(name) === total) return stateToReadings(stats);
+      lastCounterSums.set(name, total);
       const { out: _out, ...events } = counters;
       return stateToReadings(stats).concat(ruleMetrics.events.reading(events, { rule: name }));
     });

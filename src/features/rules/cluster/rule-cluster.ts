@@ -20,7 +20,7 @@ import { retainedRecordsOf } from '../../../state/placement/api/retained-records
  * Number of slots per rule. A slot is a subset of the rule's keys that has one owner and moves between nodes as a
  * whole. The number is small, because each rule has its own slots and a node can have hundreds of rules.
  */
-const slots = 64;
+const slotCount = 64;
 /** How long an alarm list waits for keys that are being loaded. It is below the caller's timeout of two seconds. */
 const loadWaitMs = 1500;
 
@@ -52,12 +52,12 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
         return listLocalAlarms(alarmRules(), query, readField(input, 'mayCut') === true);
       },
       change: (input) => {
-        const { wish, ...request } = readAlarmCommand(input.wish, input);
+        const { wish: action, ...request } = readAlarmCommand(input.wish, input);
         const keyed = alarmRules().get(request.rule);
         if (keyed === undefined) {
           throw new ClusterError('not-found', `${node.name} does not run the rule ${request.rule}`);
         }
-        return keyed.request(wish, request);
+        return keyed.request(action, request);
       },
     },
     { id: 'node', tags: { [heldEventsTag]: '1' } },
@@ -78,15 +78,15 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   await mutes.start();
   return {
     // The state of earlier versions of rules, which is retained for a rollback.
-    spared: retainedRecordsOf(node),
+    retainedRecords: retainedRecordsOf(node),
     placement,
-    slots,
+    slots: slotCount,
     clockId: nameToClockId(node.name),
     aheadOf: (clockId) => clocks.aheadOf(clockId),
     hasOldNodes: () => clocks.oldNodes.size > 0,
     // Lets a rule ask the owner of a key whether an event would change its state, so that other events need not be
     // forwarded.
-    questions: queries,
+    changeQueries: queries,
     mutes: mutes.table,
   };
 }

@@ -60,9 +60,9 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
           node,
           served: rules,
           cancel,
-          fills: storesReadings,
+          storesReadings: storesReadings,
           readInfo,
-          withSources: (text, use) => withSources(node, { text, heap }, use),
+          withSources: (text, use) => withParsedYaml(node, { text, heap }, use),
         },
         request,
       ),
@@ -88,15 +88,15 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
       },
       check: ({ text }) =>
         withHeap(pool, (heap) =>
-          withSources(node, { text, heap }, (sources) =>
+          withParsedYaml(node, { text, heap }, (sources) =>
             finishWithPauses(check(node, rules, sources), createYield(node.parts.clock)),
           ),
         ),
       try: (request, context) =>
         withHeap(pool, async (heap) => {
-          // The promise is wrapped in an array, so that `withSources` does not await it and retain the parsed YAML
+          // The promise is wrapped in an array, so that `withParsedYaml` does not await it and retain the parsed YAML
           // during the dry run.
-          const [dryRun] = await withSources(
+          const [dryRun] = await withParsedYaml(
             node,
             { text: request.text, heap },
             (sources) => [tryRules(node, rules, { ...request, sources }, cancelOf(context))] as const,
@@ -131,14 +131,14 @@ function nodesOf({ rpc }: HostNode): string[] {
 async function callAll<T>(
   self: HostNode,
   call: (options: { node: string; timeoutMs: number }) => Promise<T>,
-): Promise<{ answers: T[]; missing: string[] }> {
+): Promise<{ responses: T[]; missing: string[] }> {
   const nodes = nodesOf(self);
   const results = await Promise.allSettled(nodes.map((node) => call({ node, timeoutMs: responseMsMax })));
   const isMissing = results.map(
     (result) => result.status === 'rejected' && readField(result.reason, 'code') !== 'not-found',
   );
   return {
-    answers: results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : [])),
+    responses: results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : [])),
     missing: nodes.filter((_, index) => isMissing[index] === true),
   };
 }
@@ -150,7 +150,7 @@ function noResponseError(name: string, missing: readonly string[]): ClusterError
 }
 
 async function listAll(node: HostNode, after: string, limit: number): Promise<RulePage> {
-  const { answers, missing } = await callAll(node, (options) =>
+  const { responses: answers, missing } = await callAll(node, (options) =>
     node.rpc.client(ruleContract).list({ after, limit, here: true }, options),
   );
   const sums = new Map<string, RuleRow>();
@@ -166,7 +166,7 @@ async function listAll(node: HostNode, after: string, limit: number): Promise<Ru
 }
 
 async function gatherInfo(node: HostNode, query: { readonly name: string; readonly key?: string }): Promise<RuleInfo> {
-  const { answers, missing } = await callAll(node, (options) =>
+  const { responses: answers, missing } = await callAll(node, (options) =>
     node.rpc.client(ruleContract).info({ ...query, here: true }, options),
   );
   if (answers.length === 0) throw noResponseError(query.name, missing);
@@ -178,7 +178,7 @@ async function gatherInfo(node: HostNode, query: { readonly name: string; readon
 }
 
 async function pauseAll(node: HostNode, name: string, paused: boolean): Promise<Pick<RuleInfo, 'nodes' | 'missing'>> {
-  const { answers, missing } = await callAll(node, (options) =>
+  const { responses: answers, missing } = await callAll(node, (options) =>
     node.rpc.client(ruleContract).pause({ name, paused, here: true }, options),
   );
   if (answers.length === 0) throw noResponseError(name, missing);
@@ -225,7 +225,7 @@ function tapAll(self: HostNode, name: string, summary: boolean): Observable<Rule
         subscriber.next(entry);
       }
     };
-    void callAll(self, read).then(({ answers, missing }) =>
+    void callAll(self, read).then(({ responses: answers, missing }) =>
       answers.length > 0 ? subscriber.complete() : subscriber.error(noResponseError(name, missing)),
     );
     return () => abort.abort();
@@ -247,7 +247,7 @@ async function withHeap<Result>(pool: HeapPool, use: (heap: HeapShare) => Promis
  * cached during that call, so the compiler does not block the event loop by parsing it again. Throws `too-large` or
  * `overloaded`.
  */
-async function withSources<Result>(
+async function withParsedYaml<Result>(
   node: HostNode,
   { text: rawText, heap }: { readonly text: unknown; readonly heap: HeapShare },
   use: (sources: readonly RuleSource[]) => Result | Promise<Result>,

@@ -6,7 +6,7 @@ import { type HttpResponse as TextAnswer, HttpClient, urlToRequest } from '../..
 import type { HttpResponse, HttpRequest } from '../api/rule-services.js';
 import { findSystemCode } from '../../../io/transport/transport-errors.js';
 
-const client = new HttpClient({ answerBytesMax: 1_048_576 });
+const client = new HttpClient({ responseBytesMax: 1_048_576 });
 
 /** Sends a request of a rule. Paths and headers may be secret, so errors name only the host. */
 export async function sendHttp(

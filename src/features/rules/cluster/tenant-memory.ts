@@ -59,9 +59,9 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
   const log = new LimitedLog(parts.logger, parts.clock, 1);
   const loggedCounts = new Map<string, number>();
   const logNewOverflows = (): void => {
-    for (const { part, overCount } of quota.accounts) {
-      if (overCount === (loggedCounts.get(part) ?? 0)) continue;
-      loggedCounts.set(part, overCount);
+    for (const { part, overCount: overflowCount } of quota.accounts) {
+      if (overflowCount === (loggedCounts.get(part) ?? 0)) continue;
+      loggedCounts.set(part, overflowCount);
       log.warn(part === 'ids' ? idsEvictedMessage : memoryFullMessage, { tenant, part });
     }
   };

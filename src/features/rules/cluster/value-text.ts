@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { isPlainObject } from '../../../base/data.js';
-import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../../base/heap-bytes.js';
 import { toJson } from '../../../base/plain-json.js';
 import { bytesToText } from '../../../base/text.js';
 
@@ -33,7 +33,7 @@ export function keepFirstParts(value: unknown, count: number): unknown {
     if (!isPlainObject(part)) return part;
     return Object.fromEntries(copyMembers(Object.keys(part), (name) => [name, copy(Reflect.get(part, name))]));
   };
-  return toLiveBytes(value, smallValueBytes, true) > smallValueBytes ? copy(value) : value;
+  return estimateMutableBytes(value, smallValueBytes, true) > smallValueBytes ? copy(value) : value;
 }
 
 function isIterable(value: object): value is Iterable<unknown> {

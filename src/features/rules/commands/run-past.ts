@@ -36,14 +36,14 @@ const commandDeadlineMs = 600_000;
  * Exits with code 1 if an event or an action failed, and throws if the run did not reach its end.
  */
 export async function runPast(
-  work: GuestCommandRuntime,
+  runtime: GuestCommandRuntime,
   wire: typeof tryPastWire | typeof fillWire,
   input: PastInput,
 ): Promise<void> {
   const { file, from, to, zone, only = [], rule } = input;
   // Use the value of `--timeout` only if the user has passed that flag.
-  const hasTimeoutFlag = work.typed.some(({ flag }) => flag === 'timeout');
-  const deadlineMs = hasTimeoutFlag ? work.timeoutMs : work.usesLogin() ? undefined : commandDeadlineMs;
+  const hasTimeoutFlag = runtime.typed.some(({ flag }) => flag === 'timeout');
+  const deadlineMs = hasTimeoutFlag ? runtime.timeoutMs : runtime.usesLogin() ? undefined : commandDeadlineMs;
   const optionalFields = withoutUndefined({
     to,
     zone,
@@ -52,9 +52,9 @@ export async function runPast(
     devices: only.length === 0 ? undefined : only,
   });
   const request = { text: await readText(file), from, ...optionalFields };
-  const { faults, run } = await work.call(wire, request, toTimeout(request));
+  const { faults, run } = await runtime.call(wire, request, toTimeout(request));
   if (run === undefined) throw combineRuleFileErrors(Array.from(faults, (error) => ({ ...error, file })));
-  work.print(run, runToLines(run, wire.name === 'fill'));
+  runtime.print(run, runToLines(run, wire.name === 'fill'));
   if (run.reachedMs < run.toMs) {
     const advice = 'give a longer --timeout, or run the rest with a later --from';
     throw new ClusterError('deadline-exceeded', `the run has reached only ${timeToText(run.reachedMs)}: ${advice}`);

@@ -45,10 +45,10 @@ export function createTryCommand(loadLanguage: LoadLanguage): Command {
       from: flag('--from <TIME>', 'run over the history from this date, or a duration before now such as 30d'),
       ...pastFlags,
     }),
-    run: async (work, input) => {
+    run: async (runtime, input) => {
       const { from, file: files } = input;
       // Find a flag that the user has passed, but that belongs to the other mode.
-      const misplaced = work.typed.find((one) =>
+      const misplaced = runtime.typed.find((one) =>
         (from === undefined ? historyFlagNames : localFlagNames).includes(one.flag),
       );
       if (misplaced !== undefined) {
@@ -56,14 +56,14 @@ export function createTryCommand(loadLanguage: LoadLanguage): Command {
         throw new ClusterError('invalid-options', `--${misplaced.flag} ${why}`);
       }
       if (from === undefined) {
-        return (await import('./try-rules.js')).tryRules(work, input, await loadLanguage(input.load, input.product));
+        return (await import('./try-rules.js')).tryRules(runtime, input, await loadLanguage(input.load, input.product));
       }
       const [file, second] = files;
       if (file === undefined || second !== undefined) {
         throw new ClusterError('invalid-options', '--from takes one file');
       }
       const { runPast } = await import('./run-past.js');
-      return work.connect((connected) => runPast(connected, tryPastWire, { ...input, file, from }));
+      return runtime.connect((connected) => runPast(connected, tryPastWire, { ...input, file, from }));
     },
   });
 }

@@ -32,11 +32,11 @@ export interface DryRunInput {
  * event of a rule is missing a field that it needs.
  */
 export async function tryRules(
-  work: CommandRuntime,
+  runtime: CommandRuntime,
   input: DryRunInput,
   language: Parameters<typeof runDryRun>[0]['language'],
 ): Promise<void> {
-  const { terminal, toValue } = work;
+  const { terminal, toValue } = runtime;
   const { file: files, event, replay, waitMs, answers } = input;
   const sources = await Promise.all(
     files.map(async (file) => ({ file, text: await readText(file), otherFields: resourceFields })),
@@ -59,14 +59,14 @@ export async function tryRules(
         return terminal.signal.aborted;
       },
     },
-    onActivity: (activity) => printActivity(work, activity),
+    onActivity: (activity) => printActivity(runtime, activity),
     warn: (warning) => terminal.note(`warning: ${warning}`),
   });
   terminal.signal.throwIfAborted();
-  if (outcome.hasPlans && waitMs === undefined) {
+  if (outcome.hasPendingTimers && waitMs === undefined) {
     terminal.note('timers still run; --wait 10m lets time pass after the last event');
   }
-  printOutcome(work, outcome);
+  printOutcome(runtime, outcome);
 }
 
 function printActivity({ print }: CommandRuntime, activity: RuleActivity): void {
@@ -74,19 +74,25 @@ function printActivity({ print }: CommandRuntime, activity: RuleActivity): void 
   print(activity, activity.kind === 'step' && activity.outcome === 'done' ? [] : activityToLine(activity));
 }
 
-function printOutcome({ print, terminal }: CommandRuntime, { faults, rules, lacking }: DryRunOutcome): void {
+function printOutcome(
+  { print, terminal }: CommandRuntime,
+  { faults, rules, rulesMissingFields: rulesMissingField }: DryRunOutcome,
+): void {
   if (faults.length > 0) throw combineRuleFileErrors(faults);
   for (const rule of rules) {
     const hints = rule.hint === undefined ? [] : [`  hint: ${rule.hint}`];
     print({ kind: 'rule', ...rule }, [`${rule.name}: ${countersToText(rule.counters)}`, ...hints]);
   }
-  // `lacking` names the rules for which every event was missing a field.
-  for (const name of lacking) {
+  // `rulesMissingField` names the rules for which every event was missing a field.
+  for (const name of rulesMissingField) {
     terminal.note(
       `every event is missing a field that rule ${name} needs; check the names, or add an event that has the fields`,
     );
   }
-  if (lacking.length > 0 || rules.some(({ counters }) => counters['failed'] !== 0 || counters['actionsFailed'] !== 0)) {
+  if (
+    rulesMissingField.length > 0 ||
+    rules.some(({ counters }) => counters['failed'] !== 0 || counters['actionsFailed'] !== 0)
+  ) {
     throw new CommandFailure(exitCodes.failed);
   }
 }

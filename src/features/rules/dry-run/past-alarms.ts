@@ -4,7 +4,7 @@
  * cluster.
  */
 import { alarmToDevice } from '../../../cluster/access/alarm-device.js';
-import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../../base/heap-bytes.js';
 import { findTenant, toOwnName } from '../../../base/tenant-names.js';
 import type { Sliced } from '../../../base/time/slices.js';
 import { type Alarm, alarmSeverities } from '../api/rule-state.js';
@@ -35,7 +35,7 @@ export class PastAlarms {
       const name = alarmToDevice(alarm);
       // A tenant sees the names of its devices without the tenant's prefix.
       const device = findTenant(alarm.rule) === undefined ? name : toOwnName(name);
-      const bytes = toLiveBytes(alarm.value, valueBytesMax, true);
+      const bytes = estimateMutableBytes(alarm.value, valueBytesMax, true);
       const value = bytes > valueBytesMax ? null : alarm.value;
       // Only a name of the form `product/id` is a device.
       keyAlarms.push({

@@ -1,7 +1,7 @@
 import type { InvokeOptions } from '../../../cluster/rpc/api.js';
 import type { CancelToken } from '../../../base/cancel.js';
 import { ClusterError } from '../../../base/errors.js';
-import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../../base/heap-bytes.js';
 import { withoutUndefined } from '../../../base/option-checks.js';
 import { toClusterName, stripTenantPrefixes } from '../../../base/tenant-names.js';
 import { TimerQueue } from '../../../base/time/timer-queue.js';
@@ -23,7 +23,7 @@ import {
   type VisibleDevice,
 } from '../attributes/device-topics.js';
 import { reportEnd } from '../attributes/attribute-names.js';
-import { type KnownDevice, toKnown } from '../attributes/known-device.js';
+import { type DeviceAttributesSnapshot, toAttributesSnapshot } from '../attributes/known-device.js';
 import { dayMs } from '../machine/window-calendar.js';
 import type { PastRequest } from './past-results.js';
 
@@ -33,7 +33,7 @@ export interface PastDevice extends VisibleDevice {
   readonly name: string;
   readonly reportTopic: string;
   /** The device in the form from which expressions read its attributes. */
-  readonly known: KnownDevice;
+  readonly known: DeviceAttributesSnapshot;
   readonly labels: Readonly<Record<string, string>>;
 }
 
@@ -49,12 +49,12 @@ export interface PastEvent {
 export interface PastSelection extends Pick<PastRequest, 'scope' | 'tenant' | 'devices'> {
   readonly patterns: readonly TopicPattern[];
   /** True if a rule reads the attributes or labels of devices, which are then fetched from the directory. */
-  readonly needsFacts: boolean;
+  readonly needsAttributes: boolean;
   readonly cancel: CancelToken;
   /** Maximum size of the events that are in memory at one time. */
   readonly bytesMax: number;
   /** Adds a note to the result of the run. */
-  readonly note: (text: string) => void;
+  readonly addNote: (text: string) => void;
 }
 
 /** A point is a stored report. An entry is a stored event, connect or disconnect, and only an entry has a `kind`. */
@@ -127,7 +127,7 @@ export class PastEvents {
     let spanMs = dayMs;
     for (let startMs = fromMs; startMs < toMs;) {
       const endMs = Math.min(toMs, startMs - (startMs % spanMs) + spanMs);
-      const { runs, bytes } = await this.#readRange(startMs, endMs);
+      const { sequences, bytes } = await this.#readRange(startMs, endMs);
       if (bytes > this.#selection.bytesMax) {
         if (spanMs === 1) {
           throw new ClusterError('too-large', 'the reports of one moment are too many: choose some devices');
@@ -135,8 +135,8 @@ export class PastEvents {
         spanMs = Math.ceil(spanMs / 4);
         continue;
       }
-      await this.#loadDevices(runs);
-      yield { events: this.#merge(runs), endMs };
+      await this.#loadDevices(sequences);
+      yield { events: this.#merge(sequences), endMs };
       if (bytes < this.#selection.bytesMax / 4 && endMs - startMs === spanMs) spanMs *= 2;
       startMs = endMs;
     }
@@ -146,24 +146,24 @@ export class PastEvents {
   async #readRange(
     from: number,
     to: number,
-  ): Promise<{ readonly runs: readonly SortedSequence[]; readonly bytes: number }> {
-    const { bytesMax, tenant, note } = this.#selection;
-    const runs: SortedSequence[] = [];
+  ): Promise<{ readonly sequences: readonly SortedSequence[]; readonly bytes: number }> {
+    const { bytesMax, tenant, addNote: note } = this.#selection;
+    const sequences: SortedSequence[] = [];
     let bytes = 0;
     for await (const { items, notes = [] } of this.#eachBatch(from, to)) {
       for (const text of notes) note(tenant === undefined ? text : stripTenantPrefixes(tenant, text));
-      let run = runs.at(-1);
+      let sequence = sequences.at(-1);
       for (const item of items) {
-        if (run?.name !== item.device || item.timeMs < (run.items.at(-1)?.timeMs ?? 0)) {
-          runs.push((run = { name: item.device, items: [], at: 0 }));
+        if (sequence?.name !== item.device || item.timeMs < (sequence.items.at(-1)?.timeMs ?? 0)) {
+          sequences.push((sequence = { name: item.device, items: [], at: 0 }));
           bytes += 200;
         }
-        run.items.push(item);
-        bytes += 'kind' in item ? toLiveBytes(item, bytesMax, true) : estimatePointBytes(item);
+        sequence.items.push(item);
+        bytes += 'kind' in item ? estimateMutableBytes(item, bytesMax, true) : estimatePointBytes(item);
       }
       if (bytes > bytesMax) break;
     }
-    return { runs, bytes };
+    return { sequences, bytes };
   }
 
   /** Yields events and connects before reports, because a report with the same timestamp as a connect came after it. */
@@ -187,9 +187,9 @@ export class PastEvents {
   }
 
   /** Caches the devices of these sequences that have not been seen yet. */
-  async #loadDevices(runs: readonly SortedSequence[]): Promise<void> {
-    const { tenant, needsFacts, cancel } = this.#selection;
-    const names = [...new Set(runs.map(({ name }) => name))].filter((name) => !this.#devices.has(name));
+  async #loadDevices(sequences: readonly SortedSequence[]): Promise<void> {
+    const { tenant, needsAttributes: needsFacts, cancel } = this.#selection;
+    const names = [...new Set(sequences.map(({ name }) => name))].filter((name) => !this.#devices.has(name));
     const loadDevice = async (name: string): Promise<void> => {
       // An id with a slash belongs to a device behind an edge (a remote site), and begins with the prefix of that edge.
       // Its topics can only be built from its directory entry, which names the edge, so the directory is always read.
@@ -202,11 +202,14 @@ export class PastEvents {
         ...visible,
         name,
         reportTopic: visible.root + reportEnd,
-        known: toKnown({ ...info, model: productsOf(this.#node).find(nameToRef(name).product)?.model }, undefined),
+        known: toAttributesSnapshot(
+          { ...info, model: productsOf(this.#node).find(nameToRef(name).product)?.model },
+          undefined,
+        ),
         labels: info.labels ?? {},
       };
       this.#devices.set(name, device);
-      this.bytes += toLiveBytes(device, Infinity, true);
+      this.bytes += estimateMutableBytes(device, Infinity, true);
     };
     for (let at = 0; at < names.length; at += concurrentReadsMax) {
       if (cancel.cancelled) throw new ClusterError('cancelled', 'nobody waits for the devices');
@@ -215,17 +218,17 @@ export class PastEvents {
   }
 
   /** Merges the sequences in time order. `TimerQueue` serves as a priority queue by timestamp. */
-  *#merge(runs: readonly SortedSequence[]): Generator<PastEvent> {
+  *#merge(sequences: readonly SortedSequence[]): Generator<PastEvent> {
     const queue = new TimerQueue<readonly [SortedSequence, PastDevice]>();
-    for (const run of runs) {
-      const device = this.#devices.get(run.name);
-      if (device !== undefined) queue.add(run.items[0]?.timeMs ?? 0, [run, device]);
+    for (const sequence of sequences) {
+      const device = this.#devices.get(sequence.name);
+      if (device !== undefined) queue.add(sequence.items[0]?.timeMs ?? 0, [sequence, device]);
     }
     for (let next = queue.take(); next !== undefined; next = queue.take()) {
-      const { 0: run, 1: device } = next;
-      const item = run.items[run.at];
-      run.at += 1;
-      const following = run.items[run.at];
+      const { 0: sequence, 1: device } = next;
+      const item = sequence.items[sequence.at];
+      sequence.at += 1;
+      const following = sequence.items[sequence.at];
       if (following !== undefined) queue.add(following.timeMs, next);
       if (item !== undefined) yield 'kind' in item ? entryToEvent(device, item) : pointToEvent(device, item);
     }
@@ -258,7 +261,7 @@ function isPlain(readings: HistoryPoint['properties']): boolean {
 }
 
 function entryToEvent(device: PastDevice, { timeMs, kind, name, value }: HistoryEntry): PastEvent {
-  const more = kind === 'event' ? { event: name, data: value } : hasFields(value) && value;
+  const fieldsOfKind = kind === 'event' ? { event: name, data: value } : hasFields(value) && value;
   const topic = kind === 'event' ? `${device.root}/message/event/${topicSegment(name)}` : `${device.root}/${name}`;
-  return { device, timeMs, topic, value: { product: device.product, device: device.id, timeMs, ...more } };
+  return { device, timeMs, topic, value: { product: device.product, device: device.id, timeMs, ...fieldsOfKind } };
 }

@@ -3,7 +3,7 @@
  * --from` shows which alarms the rule would have raised, and `rule fill` stores the readings that it derives, such as
  * hourly averages for the past.
  *
- * In each declaration, `wire` is the service method that does the work and `right` the required permission. `answer`
+ * In each declaration, `wire` is the service method that does the work and `right` the required permission. `handleHttp`
  * handles an HTTP request, `relay` calls the service method for a command that uses a login, and `differs` says how the
  * HTTP endpoint differs from the commands.
  */
@@ -56,7 +56,7 @@ export const pastOperations = [
     wire: tryPastWire,
     http: 'POST /api/rules/try-history',
     audit: false,
-    answer: (input, { invoke, caller }) => invoke(tryPastWire, inScope(input, caller, 'view'), toTimeout(input)),
+    handleHttp: (input, { invoke, caller }) => invoke(tryPastWire, inScope(input, caller, 'view'), toTimeout(input)),
     relay: (input, request) => request.call(inScope(input, request.caller, 'view')),
     commands: ['rule try'],
     differs: 'also needs permission to view devices',
@@ -67,7 +67,7 @@ export const pastOperations = [
     wire: fillWire,
     http: 'POST /api/rules/fill',
     audit: ['rule', 'from', 'to'],
-    answer: (input, { invoke, caller }) => invoke(fillWire, inScope(input, caller, 'manage'), toTimeout(input)),
+    handleHttp: (input, { invoke, caller }) => invoke(fillWire, inScope(input, caller, 'manage'), toTimeout(input)),
     relay: (input, request) => request.call(inScope(input, request.caller, 'manage')),
     commands: ['rule fill'],
     differs: 'also needs permission to manage devices',
@@ -79,7 +79,7 @@ export const pastOperations = [
       from: flag('--from <TIME>', 'a date, or a duration before now such as 30d', required('')),
       ...pastFlags,
     }),
-    run: async (work, input) => (await import('../commands/run-past.js')).runPast(work, fillWire, input),
+    run: async (runtime, input) => (await import('../commands/run-past.js')).runPast(runtime, fillWire, input),
   }),
 ];
 

@@ -13,7 +13,7 @@ import { toHistoryOptions } from './past-events.js';
 export interface PastReadingsDeps extends Pick<PastRequest, 'scope' | 'tenant'> {
   readonly node: HostNode;
   /** If false, the readings are only counted, and not written to the history. */
-  readonly stores: boolean;
+  readonly shouldStore: boolean;
   /** Cancellation token of the caller, not of the run: the run's deadline must not abort a write. */
   readonly cancel: CancelToken;
   readonly note: (text: string) => void;
@@ -45,11 +45,11 @@ export class PastReadings {
 
   /** Converts a published event to the points that the history would have recorded at `timeMs`. */
   take(localTopic: string, value: unknown, timeMs: number): void {
-    const { tenant, stores } = this.#deps;
+    const { tenant, shouldStore: stores } = this.#deps;
     // The history records only topics below `/history/` and the reports of devices.
     if (!localTopic.startsWith('/history/') && !localTopic.endsWith(reportEnd)) return;
     const topic = tenant === undefined ? localTopic : toClusterTopic(tenant, localTopic);
-    const { points } = this.#intake.take({ topic, value, timeMs });
+    const { points } = this.#intake.eventToRows({ topic, value, timeMs });
     if (stores) this.#queuedPoints.push(...points);
     else this.count += points.length;
   }

@@ -8,7 +8,7 @@
  */
 import { OwnEvent, SharedEvent } from '../../../cluster/bus/event.js';
 import { createSubscriptionFilter, type SubscriptionFilter } from '../../../cluster/bus/subscription-filter.js';
-import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../../base/heap-bytes.js';
 import { silentLogger } from '../../../base/logger.js';
 import type { Sliced } from '../../../base/time/slices.js';
 import { TimerQueue } from '../../../base/time/timer-queue.js';
@@ -43,7 +43,7 @@ export interface PastRuleDeps {
   /** If false, no action runs. */
   readonly runsActions: boolean;
   /** Called with each event or total that the rule processes. */
-  readonly onTaken?: (message: RuleMessage) => void;
+  readonly onProcessed?: (message: RuleMessage) => void;
 }
 
 /** The state of one key of the rule. A key is a result of the rule's `each`, such as a device id. */
@@ -91,9 +91,9 @@ export class PastRule {
   readonly #machine: RuleMachine;
   readonly #evaluateEvent: EventEvaluator;
   readonly #runActions: RunActions;
-  readonly #table: TotalTable | undefined;
-  readonly #from: SubscriptionFilter | undefined;
-  readonly #joined: SubscriptionFilter | undefined;
+  readonly #totalTable: TotalTable | undefined;
+  readonly #fromFilter: SubscriptionFilter | undefined;
+  readonly #joinFilter: SubscriptionFilter | undefined;
   readonly #topics = new Map<string, PastTopic>();
   readonly #keys = new Map<string, PastKey>();
   /** Timers of the keys. An entry is stale, and is skipped, if its time is not the key's `wakeMs`. */
@@ -112,11 +112,11 @@ export class PastRule {
     const { rule, joins, parts, fromMs } = deps;
     const monitor = new RuleMonitor(rule.name, { clock: parts.clock, logger: silentLogger });
     const removed = new RemovedDevices(rule);
-    const acting = deps.runsActions ? rule : { ...rule, buildActions: () => () => undefined };
+    const ruleToRun = deps.runsActions ? rule : { ...rule, buildActions: () => () => undefined };
     [this.rule, this.monitor, this.#deps] = [rule, monitor, deps];
     // A stateless rule runs its actions for each event that passes. A stateful one, which has a `role` under which its
     // state is stored, runs them for its outputs, such as the result of a window.
-    this.#runActions = (rule.role === undefined ? buildForEvents : buildForOutputs)(acting, parts, monitor);
+    this.#runActions = (rule.role === undefined ? buildForEvents : buildForOutputs)(ruleToRun, parts, monitor);
     this.#evaluateEvent = createEventEvaluator(rule, rule.joins.length > 0 ? joins : undefined);
     this.#machine = new RuleMachine(rule.plan, {
       ...createFinders(rule.name, undefined, () => removed),
@@ -125,13 +125,13 @@ export class PastRule {
       output: (_key, output, isFired) => this.#onOutput(output, isFired),
       failed: (error, message) => monitor.outputFailed(error, message),
       count: (event) => void (monitor.counters[event] = (monitor.counters[event] ?? 0) + 1),
-      lacked: (field) => monitor.recordMissingField(field),
+      onMissingField: (field) => monitor.recordMissingField(field),
       onClockReset: (key, timeMs) => monitor.onClockReset(key, timeMs),
       mayHold: () => true,
     });
-    this.#table = rule.total && new TotalTable(rule.total, (bytes) => void (this.#bytes += bytes));
-    this.#from = toFilter((rule.total ?? rule).from);
-    this.#joined = toFilter(findJoined(rule));
+    this.#totalTable = rule.total && new TotalTable(rule.total, (bytes) => void (this.#bytes += bytes));
+    this.#fromFilter = toFilter((rule.total ?? rule).from);
+    this.#joinFilter = toFilter(findJoined(rule));
     this.#latest = rule.attributes.names.includes('latest') ? new Map() : undefined;
     // A `silent` alarm fires for a key that sends no events, and a joined table can list the keys to expect. Their
     // silence is timed from the start of the run.
@@ -166,9 +166,9 @@ export class PastRule {
       this.#resetBudget();
       this.#updateKey(key.state.key, (state) => this.#machine.advance(state, nowMs));
     }
-    if (key !== undefined || total === undefined || this.#table === undefined) return;
+    if (key !== undefined || total === undefined || this.#totalTable === undefined) return;
     this.#nextTotalMs += total.everyMs;
-    for (const [name, sum] of yield* this.#table.sum(total, nowMs)) {
+    for (const [name, sum] of yield* this.#totalTable.sum(total, nowMs)) {
       this.#processEvent(totalToEvent(plan, name, nowMs, sum), nowMs, name);
       yield;
     }
@@ -180,11 +180,11 @@ export class PastRule {
     const { captures, isJoined } = this.#topics.get(topic) ?? this.#matchTopic(topic);
     try {
       if (isJoined) this.#deps.joins.latest?.set(topic, value);
-      if (captures !== undefined && this.#table !== undefined) this.#addToTotal(this.#table, past);
+      if (captures !== undefined && this.#totalTable !== undefined) this.#addToTotal(this.#totalTable, past);
     } catch (error) {
       this.monitor.report(error);
     }
-    if (captures !== undefined && this.#table === undefined && timeMs >= this.#deps.fromMs) {
+    if (captures !== undefined && this.#totalTable === undefined && timeMs >= this.#deps.fromMs) {
       this.#processEvent(this.#toEvent(past, captures), timeMs);
     }
     this.#updateLatest(past);
@@ -194,7 +194,7 @@ export class PastRule {
     if (this.#latest !== undefined && topic.endsWith(reportEnd)) {
       const before = this.#latest.get(device.name);
       const values = mergeValues(before?.values ?? [], reportToValues(value, timeMs));
-      const bytes = toLiveBytes(values, Infinity, true);
+      const bytes = estimateMutableBytes(values, Infinity, true);
       this.#bytes += bytes - (before?.bytes ?? 0);
       this.#latest.set(device.name, { values, bytes });
     }
@@ -223,15 +223,15 @@ export class PastRule {
   #processEvent(event: RuleEvent, nowMs: number, totalKey?: string): void {
     const { monitor } = this;
     this.#resetBudget();
-    this.#deps.onTaken?.(event);
+    this.#deps.onProcessed?.(event);
     try {
       // For a stateful rule, this is the event's key, unless the event is filtered. For a stateless rule, it is whether
       // the event passes `where`.
-      const verdict = totalKey ?? this.#evaluateEvent(event, event);
-      if (verdict === true) void this.#runActions(event);
-      else if (typeof verdict !== 'string') monitor.recordOutcome('filtered', event);
+      const keyOrPassed = totalKey ?? this.#evaluateEvent(event, event);
+      if (keyOrPassed === true) void this.#runActions(event);
+      else if (typeof keyOrPassed !== 'string') monitor.recordOutcome('filtered', event);
       else {
-        this.#updateKey(checkKey(verdict), (state) =>
+        this.#updateKey(checkKey(keyOrPassed), (state) =>
           monitor.recordOutcome(this.#machine.take(state, event, nowMs), event),
         );
       }
@@ -245,7 +245,7 @@ export class PastRule {
    * budget has refilled, but no real time passes in a replay, so it is refilled here.
    */
   #resetBudget(): void {
-    this.rule.meter?.open();
+    this.rule.meter?.openShared();
     this.rule.budget?.refill();
   }
 
@@ -281,9 +281,9 @@ export class PastRule {
 
   #matchTopic(topic: string): PastTopic {
     const shared = new SharedEvent(topic, null, { headers: noHeaders, source: '', expiresAt: undefined });
-    const from = this.#from?.accepts(topic) === true ? this.#from : undefined;
+    const from = this.#fromFilter?.accepts(topic) === true ? this.#fromFilter : undefined;
     const captures = from && this.rule.capturesOf(new OwnEvent(shared, null, from.patterns));
-    const match = { captures, isJoined: this.#joined?.accepts(topic) === true };
+    const match = { captures, isJoined: this.#joinFilter?.accepts(topic) === true };
     if (this.#topics.size >= topicsMax) this.#topics.clear();
     this.#topics.set(topic, match);
     return match;
@@ -313,5 +313,5 @@ function estimateKeyBytes({
   alarm,
 }: KeyState): number {
   const values = [key, windows.map((one) => [one.numbers, one.values]), hits, previous, published, event, cause, alarm];
-  return 400 + 8 * heldBytes + toLiveBytes(values, Infinity, true);
+  return 400 + 8 * heldBytes + estimateMutableBytes(values, Infinity, true);
 }

@@ -33,7 +33,7 @@ export interface PastRunnerSetup extends Pick<PastRequest, 'scope' | 'tenant' | 
   readonly fromMs: number;
   readonly toMs: number;
   /** If true, the readings that the edited rule publishes are stored in the history. */
-  readonly fills: boolean;
+  readonly storesReadings: boolean;
   readonly deadlineMs: number;
   /** Memory limit for the state of the rules. Loaded events may take half as much in addition. */
   readonly bytesMax: number;
@@ -67,7 +67,7 @@ export class PastRunner {
   #eventCount = 0;
 
   constructor(setup: PastRunnerSetup) {
-    const { node, clock, edited, stored, fromMs, toMs, fills, bytesMax } = setup;
+    const { node, clock, edited, stored, fromMs, toMs, storesReadings: fills, bytesMax } = setup;
     const note = (text: string): void => void (this.#notes.size < notesMax && this.#notes.add(text));
     const versions = stored === undefined ? [edited.rule] : [edited.rule, stored.rule];
     this.#setup = setup;
@@ -79,13 +79,13 @@ export class PastRunner {
     this.#events = new PastEvents(node, {
       ...setup,
       patterns,
-      needsFacts: needsAttributes,
-      note,
+      needsAttributes: needsAttributes,
+      addNote: note,
       cancel: this.#cancelSource,
       bytesMax: bytesMax / 2,
     });
     this.#chart = new PastChart(edited.rule, fromMs, toMs);
-    this.#readings = new PastReadings({ ...setup, stores: fills, note });
+    this.#readings = new PastReadings({ ...setup, shouldStore: fills, note });
     this.#bus = createLocalBus({
       name: 'trial',
       clock,
@@ -105,7 +105,7 @@ export class PastRunner {
     const onTaken = ({ value }: { readonly value: unknown }): void => this.#chart.take(value, clock.wallMs());
     // The replay cannot wait for asynchronous steps (`mayWait`), so the actions of a rule with such steps do not run.
     this.#rules = [
-      new PastRule({ ...edited, parts, fromMs, onTaken, runsActions: !edited.rule.mayWait }),
+      new PastRule({ ...edited, parts, fromMs, onProcessed: onTaken, runsActions: !edited.rule.mayWait }),
       ...(stored === undefined ? [] : [new PastRule({ ...stored, parts, fromMs, runsActions: false })]),
     ];
   }
@@ -235,7 +235,7 @@ function parse(patterns: readonly string[]): TopicPattern[] {
   return patterns.flatMap((text) => parsePattern(text));
 }
 
-function isStored(pattern: TopicPattern): boolean {
+function isInHistory(pattern: TopicPattern): boolean {
   return findKinds(pattern).length > 0;
 }
 
@@ -245,14 +245,14 @@ function isStored(pattern: TopicPattern): boolean {
  */
 function selectPatterns(rules: readonly CompiledRule[], note: (text: string) => void): readonly TopicPattern[] {
   const [edited = [], stored = []] = rules.map((rule) => parse((rule.total ?? rule).from));
-  if (!edited.some(isStored)) {
-    const storedKinds = 'the reports, events, online and offline below /device';
-    throw new ClusterError('invalid-options', `the history has only ${storedKinds}, and the rule takes none of them`);
+  if (!edited.some(isInHistory)) {
+    const recordedKinds = 'the reports, events, online and offline below /device';
+    throw new ClusterError('invalid-options', `the history has only ${recordedKinds}, and the rule takes none of them`);
   }
   const all = [...edited, ...stored, ...parse(rules.flatMap((rule) => findJoined(rule)))];
-  for (const { text } of all.filter((one) => !isStored(one))) note(`the history has no events of ${text}`);
+  for (const { text } of all.filter((one) => !isInHistory(one))) note(`the history has no events of ${text}`);
   return [
-    ...all.filter(isStored),
+    ...all.filter(isInHistory),
     ...parse(rules.flatMap(({ attributes }) => (attributes.names.includes('latest') ? attributes.reports : []))),
   ];
 }

@@ -19,11 +19,14 @@ const responseGraceMs = 10_000;
 /** Runs a rule over the history, and sends nothing. */
 export const tryPastWire = {
   ...defineWire(rulesService, 'tryHistory', call<PastRequest, PastResult>()),
-  findAble,
+  findSupportingNodes: findCapableNodes,
 };
 
 /** Runs a rule over the history, and stores the readings that the rule publishes. */
-export const fillWire = { ...defineWire(rulesService, 'fill', call<PastRequest, PastResult>()), findAble };
+export const fillWire = {
+  ...defineWire(rulesService, 'fill', call<PastRequest, PastResult>()),
+  findSupportingNodes: findCapableNodes,
+};
 
 /** Returns the call options for a run. */
 export function toTimeout({ deadlineMs = defaultDeadlineMs }: Pick<PastRequest, 'deadlineMs'>): { timeoutMs: number } {
@@ -31,7 +34,7 @@ export function toTimeout({ deadlineMs = defaultDeadlineMs }: Pick<PastRequest, 
 }
 
 /** Returns the nodes that have these methods. Throws `incompatible` if there is none, as with earlier releases. */
-async function findAble(
+async function findCapableNodes(
   _input: unknown,
   instances: () => Promise<readonly ServiceInstance[]>,
 ): Promise<readonly string[]> {

@@ -40,9 +40,9 @@ export interface DryRunSetup extends Pick<DryRunRequest, 'waitMs' | 'answers'> {
 /** The errors in the rules, and a summary for each rule that has run. */
 export type DryRunOutcome = Pick<TrialResult, 'faults' | 'rules'> & {
   /** True if a longer run could have more outputs, because timers were still pending at the end. */
-  readonly hasPlans: boolean;
+  readonly hasPendingTimers: boolean;
   /** The rules for which every event was missing a field that they need. */
-  readonly lacking: readonly string[];
+  readonly rulesMissingFields: readonly string[];
 };
 
 /**
@@ -98,14 +98,17 @@ class RuleDryRun {
       steps: withoutEffects(language.steps ?? {}, this.#record),
     });
     const compiled = await finishWithPauses(compiling, this.#setup.pause);
-    if (compiled.kind === 'faulty') return { faults: compiled.faults, rules: [], hasPlans: false, lacking: [] };
+    if (compiled.kind === 'faulty') {
+      return { faults: compiled.faults, rules: [], hasPendingTimers: false, rulesMissingFields: [] };
+    }
     this.#setup.onCompiled?.(compiled.rules.map(({ name }) => name));
     for (const warning of compiled.rules.flatMap((rule) => rule.findWarnings())) this.#setup.warn?.(warning);
     const services = createDryRunServices(clock, this.#record, answers);
     const host: RuleHost = {
       codec,
       findModel: language.findModel,
-      openFacts: () => (this.#attributes ??= createDryRunAttributes(clock, this.#setup.devices, language.findModel)),
+      openAttributes: () =>
+        (this.#attributes ??= createDryRunAttributes(clock, this.#setup.devices, language.findModel)),
       devices: createDryRunFeed(clock.wallMs(), this.#setup.devices),
       openTable: (...table) => this.#setup.host.openTable(...table),
       openMap: async (name) => ({ get: (key) => services.readMap(name, key), close: () => undefined }),
@@ -117,8 +120,8 @@ class RuleDryRun {
     await runner.start();
     try {
       await this.#replayEvents();
-      const lacking = runner.stats().flatMap(({ name, lacksFields }) => (lacksFields ? [name] : []));
-      return { faults: [], rules: this.#summarize(runner), hasPlans: clock.hasPlans, lacking };
+      const rulesMissingFields = runner.stats().flatMap(({ name, lacksFields }) => (lacksFields ? [name] : []));
+      return { faults: [], rules: this.#summarize(runner), hasPendingTimers: clock.hasPlans, rulesMissingFields };
     } finally {
       this.#hasEnded = true;
       // Stopping may wait for timers, which fire only if the simulated clock keeps advancing.
@@ -171,7 +174,8 @@ class RuleDryRun {
               [...this.#topics],
               stats.missingField,
             );
-      const alarmHint = (stats.state?.alarms ?? 0) > 0 ? this.#explainActive(rules[index]?.plan.alarm) : undefined;
+      const alarmHint =
+        (stats.state?.alarms ?? 0) > 0 ? this.#findUnclearedAlarmHint(rules[index]?.plan.alarm) : undefined;
       const hint =
         counterHint ?? alarmHint ?? (this.#setup.warn === undefined ? rules[index]?.findWarnings()[0] : undefined);
       return hint === undefined ? { name: stats.name, counters } : { name: stats.name, counters, hint };
@@ -183,7 +187,7 @@ class RuleDryRun {
    * is then probably misspelled. No counter reveals that, because the `raise` condition can still be evaluated for
    * those events.
    */
-  #explainActive(alarm: AlarmPlan | undefined): string | undefined {
+  #findUnclearedAlarmHint(alarm: AlarmPlan | undefined): string | undefined {
     const fields = this.#setup.events.flatMap(({ topic, value, headers = {} }) =>
       topic === undefined ? [] : alarm?.findMissingForClear?.({ topic, value, headers, source: '', captures: {} }),
     );

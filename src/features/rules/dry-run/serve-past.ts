@@ -42,7 +42,7 @@ import { findArrivalWarning, listArrivalProducts } from '../check/arrival-time.j
 import { listTimedProducts } from '../check/product-compatibility.js';
 
 /** The parts of the rules service that a run over the history uses. */
-export interface PastService {
+export interface ReplayDeps {
   readonly node: HostNode;
   readonly served: ServedRules;
   /** Parses the YAML within the node's limits, and passes it to `compile`. */
@@ -52,7 +52,7 @@ export interface PastService {
   ) => Promise<CompileResult>;
   readonly cancel: CancelToken;
   /** True for the operation `fill`, and false for `tryHistory`. */
-  readonly fills: boolean;
+  readonly storesReadings: boolean;
   /** Fetches the info of a running rule. Rejects with `not-found`. */
   readonly readInfo: (name: string) => Promise<RuleInfo>;
 }
@@ -65,9 +65,9 @@ const runBytesMax = 96 * 2 ** 20;
 const activeRunsByNode = new WeakMap<HostNode, (string | undefined)[]>();
 
 /** Handles a `tryHistory` or `fill` request. Rejects with `overloaded` while the node has too many replays running. */
-export async function servePast(service: PastService, rawRequest: PastRequest): Promise<PastResult> {
+export async function servePast(service: ReplayDeps, rawRequest: PastRequest): Promise<PastResult> {
   const { node } = service;
-  const request = read(requestFields, rawRequest, { of: 'a run over the history' });
+  const request = read(requestFields, rawRequest, { ownerName: 'a run over the history' });
   const runTenants = activeRunsByNode.get(node) ?? [];
   // A tenant may have one run, and never gets the last slot, which is reserved for the operator.
   if (
@@ -80,7 +80,7 @@ export async function servePast(service: PastService, rawRequest: PastRequest): 
   activeRunsByNode.set(node, runTenants);
   runTenants.push(request.tenant);
   try {
-    return await new PastCall(service, request).execute();
+    return await new ReplayRequest(service, request).execute();
   } finally {
     runTenants.splice(runTenants.indexOf(request.tenant), 1);
   }
@@ -90,8 +90,8 @@ export async function servePast(service: PastService, rawRequest: PastRequest): 
  * One request: compiles the edited and the stored rule, and either runs them here or forwards the request to a node
  * that runs the stored rule.
  */
-class PastCall {
-  readonly #service: PastService;
+class ReplayRequest {
+  readonly #deps: ReplayDeps;
   readonly #request: PastRequest;
   readonly #clock = new DryRunClock(0);
   /** Remarks for the author of the rule, which are returned with the result. */
@@ -102,8 +102,8 @@ class PastCall {
   /** The tenant of the caller or, if the operator calls, the tenant that the document of the rule names. */
   #tenant: string | undefined;
 
-  constructor(service: PastService, request: PastRequest) {
-    this.#service = service;
+  constructor(service: ReplayDeps, request: PastRequest) {
+    this.#deps = service;
     this.#request = request;
     this.#tenant = request.tenant;
     const { heapLimitBytes = Infinity } = createLocalHost(service.node.parts);
@@ -111,7 +111,7 @@ class PastCall {
   }
 
   async execute(): Promise<PastResult> {
-    const { node, fills, readInfo } = this.#service;
+    const { node, storesReadings: fills, readInfo } = this.#deps;
     const { from, to, zone = 'UTC', here } = this.#request;
     // Use the time on which most nodes agree, in case the clock of this node is ahead.
     const nowMs = Math.floor(majorityMs(node.parts.clock));
@@ -131,7 +131,7 @@ class PastCall {
     // request that has already been forwarded.
     const candidates = nodesOf(node.rpc, rulesService, tryPastWire.name).filter((one) => info?.nodes.includes(one));
     if (here !== true && candidates[0] !== undefined && !candidates.includes(node.name)) {
-      const options = { node: candidates[0], cancel: this.#service.cancel, ...toTimeout(this.#request) };
+      const options = { node: candidates[0], cancel: this.#deps.cancel, ...toTimeout(this.#request) };
       return callWire(node.rpc, fills ? fillWire : tryPastWire, { ...this.#request, here: true }, options);
     }
     try {
@@ -154,12 +154,14 @@ class PastCall {
     // `devices`, or if the `scope` of the caller's account lacks the selector `*`, which allows all devices.
     if (rule.total !== undefined && (devices !== undefined || scope?.every((one) => toOwnName(one) !== '*') === true)) {
       // Totals over some of the devices would replace the stored totals over all devices.
-      if (this.#service.fills) throw new ClusterError('invalid-options', 'a total needs all devices to fill the past');
+      if (this.#deps.storesReadings) {
+        throw new ClusterError('invalid-options', 'a total needs all devices to fill the past');
+      }
       this.#notes.push('the totals have only the chosen devices, or those of your account');
     }
-    await this.#noteArrivalTime(rule);
+    await this.#warnOfArrivalTime(rule);
     return new PastRunner({
-      ...this.#service,
+      ...this.#deps,
       ...range,
       scope,
       devices,
@@ -174,8 +176,8 @@ class PastCall {
   }
 
   /** Adds a note if the rule uses the arrival time of readings that have their own timestamps. */
-  async #noteArrivalTime(rule: CompiledRule): Promise<void> {
-    const { node } = this.#service;
+  async #warnOfArrivalTime(rule: CompiledRule): Promise<void> {
+    const { node } = this.#deps;
     const products = await withYaml(node.parts.clock, rule.text, async () => listArrivalProducts(rule.text));
     const warning = findArrivalWarning(products, listTimedProducts(node, this.#tenant));
     if (warning !== undefined) this.#notes.push(warning);
@@ -189,14 +191,14 @@ class PastCall {
       const names = rules.map(({ name }) => toOwnName(name)).join(', ');
       throw new ClusterError('invalid-options', `rule: name one of the rules of the text, which has ${names}`);
     }
-    if (this.#service.fills && (rule.mayWait || rule.plan.alarm !== undefined)) {
+    if (this.#deps.storesReadings && (rule.mayWait || rule.plan.alarm !== undefined)) {
       const what = 'an alarm, or a step that waits or is that of a program';
       throw new ClusterError(
         'invalid-options',
         `a rule that fills the past only publishes readings; this one has ${what}`,
       );
     }
-    if (this.#service.fills && rule.total?.maxAgeMs === Infinity) {
+    if (this.#deps.storesReadings && rule.total?.maxAgeMs === Infinity) {
       // Without `maxAge`, a total includes the last value of each device, however old it is. The replay does not know
       // the values from before its time range, so it would overwrite correct totals with wrong ones.
       throw new ClusterError(
@@ -212,7 +214,7 @@ class PastCall {
    * replay cannot yield to the event loop while it processes one event.
    */
   #compile(yaml: string, isEdited: boolean): Promise<CompileResult> {
-    const { node, served, withSources } = this.#service;
+    const { node, served, withSources } = this.#deps;
     return withSources(yaml, async (sources) => {
       if (isEdited) this.#tenant ??= findNamedTenant(sources[0]?.text ?? '', this.#request.rule);
       const tenant = this.#tenant;
@@ -229,12 +231,12 @@ class PastCall {
       };
       // In the edited rule of a tenant, warnings are collected and then thrown as an error. The check of which servers
       // the tenant may reach always passes, because a replay sends no requests.
-      const limits =
+      const tenantChecks =
         tenant === undefined
           ? {}
           : { reach: { allowsServer: () => true }, warn: (warning: string) => void warnings.push(warning) };
       const compiling = compileRulesInSlices(
-        sources.map((one) => ({ ...one, ...(isEdited && limits) })),
+        sources.map((one) => ({ ...one, ...(isEdited && tenantChecks) })),
         this.#clock,
         language,
       );
@@ -247,7 +249,7 @@ class PastCall {
   }
 
   async #openJoins(rule: CompiledRule): Promise<OpenRule> {
-    const { node, served } = this.#service;
+    const { node, served } = this.#deps;
     const { codec } = createLocalHost(node.parts);
     // `LatestValues` holds the last value of each topic that the rule looks up with `latest`.
     const joins = new RuleJoins(new LatestValues(codec, undefined, 4 * this.#bytesMax));

@@ -53,12 +53,12 @@ interface Origin {
   /** The display name. If undefined, the title from the model is used. */
   readonly name?: string;
   /** Path of the property whose unit the value has. */
-  readonly measured?: readonly string[] | undefined;
+  readonly unitPath?: readonly string[] | undefined;
   /** Path of the property on whose chart the threshold of the condition can be drawn. */
-  readonly charted?: readonly string[] | undefined;
+  readonly chartPath?: readonly string[] | undefined;
 }
 
-type Fields = Readonly<Record<string, ValueModel>> | undefined;
+type PropertyModels = Readonly<Record<string, ValueModel>> | undefined;
 
 /**
  * Maximum number of readings in a reason. It must stay short, because every record and message of an alarm contains it.
@@ -85,12 +85,12 @@ const summedKinds: ReadonlySet<string> = new Set(['sum', 'delta']);
  */
 export function createExplain(rule: ExplainInput): AlarmPlan['explain'] {
   const { raise, roots, times, expressions } = rule;
-  const [findOrigin, findFields] = [createFindOrigin(rule), createFindFields(rule.patterns)];
-  const timesText = times === undefined ? '' : `, ${times.count} times in ${toWords(times.withinMs)}`;
+  const [findOrigin, findPropertyModels] = [createFindOrigin(rule), createFindPropertyModels(rule.patterns)];
+  const timesText = times === undefined ? '' : `, ${times.count} times in ${formatDuration(times.withinMs)}`;
   let ast: ASTNode | undefined;
   return (raised) => {
     const { message, waitMs = 0 } = raised;
-    const durationText = waitMs > 0 ? ` for ${toWords(waitMs)}` : timesText;
+    const durationText = waitMs > 0 ? ` for ${formatDuration(waitMs)}` : timesText;
     if (raise === '') return { reason: `silent${durationText}` };
     const conditionValues =
       raise.length > conditionLengthMax ? [] : findConditionValues((ast ??= expressions.parse(raise)), roots, message);
@@ -100,7 +100,7 @@ export function createExplain(rule: ExplainInput): AlarmPlan['explain'] {
       state === undefined ? conditionValues : conditionValues.filter(({ path }) => !statePaths.has(path.join('.')));
     if (measurements.length === 0) return state === undefined ? {} : { reason: shorten(state) + durationText };
     const values = measurements.slice(0, readingsMax);
-    const fields = findFields(raised);
+    const fields = findPropertyModels(raised);
     const readings = values.map((one) => toReading(one, findOrigin(one.path), fields));
     const clauses = readings.map((one, at) => toClause(one, values[at]?.bound));
     if (state !== undefined && measurements.length < conditionValues.length) clauses.unshift(shorten(state));
@@ -119,17 +119,17 @@ function createFindOrigin({ aggregates, total, expressions }: ExplainInput): (pa
       pairsOf(result).map(([kind, node]) => [name, kind === 'count' ? undefined : textOf(node).split('.')] as const),
     ),
   );
-  const ofAggregates = new Map<string, Origin>();
+  const originsByAggregate = new Map<string, Origin>();
   const readAggregate = ({ name, kind, text }: AlarmSources['aggregates'][number]): Origin => {
     const hasUnit = chartedKinds.has(kind) || summedKinds.has(kind);
-    const measured = hasUnit ? findProperty(findFieldPath(expressions.parse(text)) ?? []) : undefined;
-    const origin = { name, measured, charted: chartedKinds.has(kind) ? measured : undefined };
-    ofAggregates.set(name, origin);
+    const unitPath = hasUnit ? findProperty(findFieldPath(expressions.parse(text)) ?? []) : undefined;
+    const origin = { name, unitPath, chartPath: chartedKinds.has(kind) ? unitPath : undefined };
+    originsByAggregate.set(name, origin);
     return origin;
   };
   return (path) => {
     const aggregate = aggregates.find(({ name }) => name === path.join());
-    if (aggregate !== undefined) return ofAggregates.get(aggregate.name) ?? readAggregate(aggregate);
+    if (aggregate !== undefined) return originsByAggregate.get(aggregate.name) ?? readAggregate(aggregate);
     const property = findProperty(path);
     if (property === undefined) {
       return {
@@ -139,11 +139,11 @@ function createFindOrigin({ aggregates, total, expressions }: ExplainInput): (pa
       };
     }
     const name = property.join('.');
-    if (path[0] === 'previous') return { name: `previous ${name}`, measured: property };
-    if (!totals.has(name)) return { measured: property, charted: property };
-    const measured = totals.get(name);
+    if (path[0] === 'previous') return { name: `previous ${name}`, unitPath: property };
+    if (!totals.has(name)) return { unitPath: property, chartPath: property };
+    const unitPath = totals.get(name);
     // A total that is named after its property, as in `watts: { sum: watts }`, gets the title of that property.
-    return measured?.join('.') === name ? { measured } : { name, measured };
+    return unitPath?.join('.') === name ? { unitPath } : { name, unitPath };
   };
 }
 
@@ -158,7 +158,7 @@ function findProperty([root, ...names]: readonly string[]): readonly string[] | 
  * patterns of the rule name the same product, it is that one. Otherwise the product comes from the topic of the
  * message, which the result of a window or a total may not have.
  */
-function createFindFields(patterns: readonly string[]): (raised: RaiseContext) => Fields {
+function createFindPropertyModels(patterns: readonly string[]): (raised: RaiseContext) => PropertyModels {
   const products = new Set(patterns.map((one) => /^\/?device\/([^/*{,]+)\//.exec(one)?.[1]));
   const [onlyProduct] = products.size === 1 ? products : [];
   return ({ rule, message, findModel }) => {
@@ -172,20 +172,23 @@ function createFindFields(patterns: readonly string[]): (raised: RaiseContext) =
 
 function toReading(
   { value, bound }: ConditionValue,
-  { name, measured = [], charted }: Origin,
-  fields: Fields,
+  { name, unitPath = [], chartPath }: Origin,
+  fields: PropertyModels,
 ): AlarmReading {
-  const { title, unit } = describeProperty(measured, fields);
+  const { title, unit } = describeProperty(unitPath, fields);
   return {
     name: shorten(name ?? title),
-    ...(charted && { property: charted.map((one) => keyToPath(one)).join('.') }),
+    ...(chartPath && { property: chartPath.map((one) => keyToPath(one)).join('.') }),
     value: typeof value === 'string' ? shorten(value) : value,
     ...(unit !== undefined && { unit: unitToText(shorten(unit)) }),
     ...(bound && { limit: bound.limit }),
   };
 }
 
-function describeProperty(path: readonly string[], fields: Fields = {}): { title: string; unit: string | undefined } {
+function describeProperty(
+  path: readonly string[],
+  fields: PropertyModels = {},
+): { title: string; unit: string | undefined } {
   let model: Pick<ValueModel, 'fields' | 'items' | 'unit'> | undefined = { fields };
   const titles: string[] = [];
   for (const name of path) {
@@ -206,6 +209,6 @@ function shorten(text: string): string {
 }
 
 /** Formats a duration with `min` for minutes, because next to a measured value `15m` would be read as metres. */
-function toWords(ms: number): string {
+function formatDuration(ms: number): string {
   return durationToText(ms).replace(/[a-z]+/, (unit) => (unit === 'm' ? ' min' : ` ${unit}`));
 }

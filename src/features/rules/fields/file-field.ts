@@ -7,7 +7,7 @@ import {
   holdsSecret,
   type Resolved,
   type Shape,
-  unitNameOf,
+  findShortName,
 } from '../../../config/field.js';
 import { choice, count, duration, fields } from '../../../config/kinds.js';
 import { readValue } from '../../../config/read.js';
@@ -24,7 +24,7 @@ import type { HeapShare, RuleWeight } from './rule-weight.js';
 import { describe, positionIn, positionOfTag } from './yaml-nodes.js';
 
 /** The settings that come with one rule file: how its secrets are resolved, and which limits apply to its rules. */
-export interface SecretSource {
+export interface RuleFileSettings {
   /** Returns the content of the file that a YAML tag `!file` names, or throws. Undefined in a check or a dry run. */
   readonly readFile?: (name: string) => string;
   /**
@@ -53,7 +53,7 @@ export interface FieldScope {
   readonly expressions: ExpressionCompiler;
   /** The topic patterns that the rule listens to (`from`), as they were written. Invalid ones are omitted. */
   readonly patterns: readonly string[];
-  readonly secrets: SecretSource;
+  readonly fileSettings: RuleFileSettings;
   /** Accounts for the heap that the compiled rule will use. */
   readonly weight?: RuleWeight;
 }
@@ -115,7 +115,7 @@ export class FileField implements RuleField {
     if (form.kind === 'text') return this.literal(what);
     if (form.kind === 'group') return this.open({ traits: declared.traits, form, shape: form.shape }).all();
     if (form.kind === 'list') return this.items(what).map((item) => item.read(form.item));
-    if (form.kind !== 'either') return this.#readLeaf(declared, what);
+    if (form.kind !== 'either') return this.#readScalar(declared, what);
     // Of several allowed forms, choose a group if the YAML node is a map, and otherwise the first that is not a group.
     return this.read(
       form.choices.find((one) => (one.form.kind === 'group') === this.isMap) ?? form.choices[0] ?? declared,
@@ -133,7 +133,7 @@ export class FileField implements RuleField {
     // available if `names` already has it, as when a custom step is called `timeout`.
     const displayNames = names.map((name) => {
       const short =
-        Object.hasOwn(shape, name) && shape[name] !== undefined ? unitNameOf(shape, name, shape[name]) : undefined;
+        Object.hasOwn(shape, name) && shape[name] !== undefined ? findShortName(shape, name, shape[name]) : undefined;
       return short === undefined || findSpelling(short, names) !== undefined ? name : short;
     });
     const found = new Map<string, FileField>();
@@ -144,8 +144,8 @@ export class FileField implements RuleField {
       // `names` and `displayNames` are parallel lists, so the remainder is the index of the field in both. An unknown
       // name gives -1.
       const index = [...names, ...displayNames].indexOf(spelling ?? '') % names.length;
-      const [name, short = ''] = [names[index], displayNames[index]];
-      const position = scope.document.placeAt(key.range[0]);
+      const [name, displayName = ''] = [names[index], displayNames[index]];
+      const position = scope.document.positionAt(key.range[0]);
       const mayBeSecret = name === undefined && value === null && holdsSecret(group);
       if (name === undefined) {
         scope.report(
@@ -153,15 +153,15 @@ export class FileField implements RuleField {
           `one of ${displayNames.join(', ')}`,
           describeName(writtenName, displayNames, mayBeSecret),
         );
-      } else if (found.has(name)) scope.report(position, `the field ${short} once`, `${writtenName} as well`);
-      else if (value !== null) found.set(name, this.#child(value, short, spelling !== name));
+      } else if (found.has(name)) scope.report(position, `the field ${displayName} once`, `${writtenName} as well`);
+      else if (value !== null) found.set(name, this.#child(value, displayName, spelling !== name));
     }
     // If the value is not a map, that error is enough, so missing fields are not reported.
-    const missing = isMap(node) ? scope : { ...scope, report: () => undefined };
+    const missingFieldScope = isMap(node) ? scope : { ...scope, report: () => undefined };
     return new FieldMap(
       group.shape,
       (name) => found.get(name),
-      (name) => new FileField(missing, { ...this.#location, node: undefined, name }),
+      (name) => new FileField(missingFieldScope, { ...this.#location, node: undefined, name }),
     );
   }
 
@@ -175,7 +175,7 @@ export class FileField implements RuleField {
    * written, because an expression may look like that. `what`, here and in the other methods, describes the expected
    * value for the error message. `takesFile` allows the tag `!file`.
    */
-  placed(what: string, takesFile = false): SourceText | undefined {
+  readSourceText(what: string, takesFile = false): SourceText | undefined {
     const { node, scope } = this;
     if (node?.tag === '!file' && !takesFile) {
       scope.report(positionOfTag(scope.document, node), '!file only for a table or a secret', 'the YAML tag !file');
@@ -212,7 +212,7 @@ export class FileField implements RuleField {
   }
 
   value(): RuleValue {
-    return this.node === undefined ? this.expression('a value') : this.#valueAt(0);
+    return this.node === undefined ? this.expression('a value') : this.#compileValue(0);
   }
 
   count(what: string): number {
@@ -224,7 +224,7 @@ export class FileField implements RuleField {
   }
 
   literal(what: string): string {
-    return this.placed(what)?.text ?? '';
+    return this.readSourceText(what)?.text ?? '';
   }
 
   choice<Word extends string>(words: readonly [Word, ...Word[]]): Word {
@@ -264,9 +264,9 @@ export class FileField implements RuleField {
    * variables so far. If a limit is exceeded, this reports an error and returns false. Their number is limited only in
    * a new rule of a tenant, which is recognized by having `reach`.
    */
-  takeCapacityForName(earlierCount: number): boolean {
-    const { secrets, weight, expressions } = this.scope;
-    if (secrets.reach === undefined || earlierCount < tenantNamesMax) {
+  reserveName(earlierCount: number): boolean {
+    const { fileSettings, weight, expressions } = this.scope;
+    if (fileSettings.reach === undefined || earlierCount < tenantNamesMax) {
       return weight?.add(bytesPerName * expressions.names.length) ?? true;
     }
     this.refuse(`at most ${tenantNamesMax} names; split the rule`, 'more');
@@ -284,26 +284,26 @@ export class FileField implements RuleField {
   }
 
   get #position(): SourcePosition {
-    return this.scope.document.placeAt(this.#location.offset);
+    return this.scope.document.positionAt(this.#location.offset);
   }
 
   #child(node: ParsedNode, name = '', needsUnit = false): FileField {
     return new FileField(this.scope, { node, offset: node.range[0], name, needsUnit });
   }
 
-  #readLeaf(declared: Field, expected: string): unknown {
+  #readScalar(declared: Field, expected: string): unknown {
     const { form } = declared;
     const { node, needsUnit = false } = this.#location;
     const what = form.kind === 'duration' && node !== undefined ? `${expected} (${describeTimes(form)})` : expected;
-    if (this.placed(what) !== undefined && isScalar(node)) {
+    if (this.readSourceText(what) !== undefined && isScalar(node)) {
       const errors: FieldError[] = [];
       const options = { from: 'file' } as const;
       const value = readValue(declared, {
         value: node.value,
-        typed: node.source,
+        asWritten: node.source,
         path: [],
         options,
-        faults: errors,
+        errors: errors,
         needsUnit,
       });
       if (errors.length === 0) return value;
@@ -315,7 +315,7 @@ export class FileField implements RuleField {
   }
 
   #compile<T>(what: string, compile: (text: SourceText) => T | undefined): T | undefined {
-    const text = this.placed(what);
+    const text = this.readSourceText(what);
     return text === undefined ? undefined : compile(text);
   }
 
@@ -323,26 +323,26 @@ export class FileField implements RuleField {
    * Compiles a topic template. A constant topic that matches the rule's own `patterns` is an error, because it would
    * loop.
    */
-  #compileTopic(placed: SourceText, patterns: FieldScope['patterns']): RuleValue<string> | undefined {
-    const { text } = placed;
-    const topic = this.templates.compileTopic(placed);
+  #compileTopic(sourceText: SourceText, patterns: FieldScope['patterns']): RuleValue<string> | undefined {
+    const { text } = sourceText;
+    const topic = this.templates.compileTopic(sourceText);
     if (topic === undefined || text.includes('{')) return topic;
     const segments = topicToSegments(text.startsWith('/') ? text : `/${text}`);
     if (patterns.some((pattern) => matchesPattern(pattern, segments))) {
-      this.scope.report(placed.place(0), 'a topic that the rule does not listen to itself', text);
+      this.scope.report(sourceText.place(0), 'a topic that the rule does not listen to itself', text);
     }
     return topic;
   }
 
-  #valueAt(depth: number): RuleValue {
+  #compileValue(depth: number): RuleValue {
     const { node } = this;
     if (depth > depthMax) {
       this.refuse(`nesting of at most ${depthMax}`, 'more');
       return () => undefined;
     }
-    if (isMap(node)) return this.#mapOf(node.items, depth);
+    if (isMap(node)) return this.#compileMap(node.items, depth);
     if (isSeq(node)) {
-      const items = node.items.map((item) => this.#child(item).#valueAt(depth + 1));
+      const items = node.items.map((item) => this.#child(item).#compileValue(depth + 1));
       return (message) => items.map((item) => item(message));
     }
     const value = isScalar(node) ? node.value : undefined;
@@ -350,20 +350,20 @@ export class FileField implements RuleField {
     return this.expression('an expression, a number, true or false, a map or a list');
   }
 
-  #mapOf(items: readonly { key: ParsedNode; value: ParsedNode | null }[], depth: number): RuleValue {
+  #compileMap(items: readonly { key: ParsedNode; value: ParsedNode | null }[], depth: number): RuleValue {
     const parts: { readonly name: string; readonly compute: RuleValue }[] = [];
     for (const { key, value } of items) {
       const name = isScalar(key) ? String(key.value) : '';
       // `<<` merges another map in YAML 1.1. YAML 1.2 has no merges, and would silently create a field of that name.
       if (name === '<<') this.#child(key).refuse('each field by itself; rules merge no maps', '<<');
-      else if (value !== null) parts.push({ name, compute: this.#child(value).#valueAt(depth + 1) });
+      else if (value !== null) parts.push({ name, compute: this.#child(value).#compileValue(depth + 1) });
     }
     // Each result is a copy of a template that already has all fields. That is fast, and makes `__proto__` an ordinary
     // name.
-    let shape: Record<string, unknown> | undefined;
+    let resultTemplate: Record<string, unknown> | undefined;
     return (message) => {
-      shape ??= Object.fromEntries(parts.map(({ name }) => [name, null]));
-      const map = { ...shape };
+      resultTemplate ??= Object.fromEntries(parts.map(({ name }) => [name, null]));
+      const map = { ...resultTemplate };
       for (const { name, compute } of parts) map[name] = compute(message);
       return map;
     };

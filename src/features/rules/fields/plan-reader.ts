@@ -31,10 +31,10 @@ export const stateFields: readonly string[] = [
 ];
 
 /** The additional variables that expressions have in a rule with any of `stateFields`. */
-const stateNames: readonly string[] = ['key', 'previous', 'elapsedMs', 'published'];
+const stateVariables: readonly string[] = ['key', 'previous', 'elapsedMs', 'published'];
 
 /** The compiled stages that a rule runs before its actions. */
-export interface RuleMemory {
+export interface RuleStages {
   readonly plan: RulePlan;
   /** Computes the key of an event, such as its device id. */
   readonly each: RuleValue<string> | undefined;
@@ -81,14 +81,14 @@ export class PlanReader {
    * The settings that determine what the stored state means. Their hash is the plan's `shape`, and the state is reset
    * when it changes.
    */
-  readonly #shapeParts: unknown[] = [];
-  /** True if the rule has any of `stateFields`, so that its expressions have `stateNames`. */
+  readonly #stateHashInputs: unknown[] = [];
+  /** True if the rule has any of `stateFields`, so that its expressions have `stateVariables`. */
   readonly #hasStateFields: boolean;
   /**
    * The variables that the expressions read before a window closes or, in a rule with an alarm and no window, before
    * the actions run. From there on, `#expressions.used` collects the variables of the later expressions.
    */
-  #namesUsedEarly: readonly string[] = [];
+  #variablesUsedEarly: readonly string[] = [];
   #isWhereFirst = false;
   #aggregates: ReturnType<typeof readAggregates> = [];
   readonly #deferred: DeferredExpressions;
@@ -105,27 +105,28 @@ export class PlanReader {
     mapDefined(find('total'), () =>
       fields.refuse(['at', 'each', 'time', 'everyMs'], 'a total with its own byLabel and every', 'beside total'),
     );
-    const eachText = this.#readShapeText('each');
+    const eachText = this.#readSourceForHash('each');
     this.#each = mapDefined(fields.get('each'), toKey);
     // The source of `time` is not needed here, but it must be part of the hash.
-    this.#readShapeText('time');
+    this.#readSourceForHash('time');
     const time = mapDefined(fields.get('time'), toEventTime);
-    if (this.#hasStateFields) this.#addStateNames(eachText);
+    if (this.#hasStateFields) this.#addStateVariables(eachText);
     // If a table is looked up by the key of the rule, a `silent` alarm also watches the keys that this table lists.
     this.#joins = readJoins(find('with'), find('alarm') === undefined ? [] : [eachText, 'key']);
-    this.eventExpressions = this.#addNames(this.#joins.map(({ name }) => name));
+    this.eventExpressions = this.#addVariables(this.#joins.map(({ name }) => name));
     const where = fields.get('where');
     deferred.afterEarlier(() => {
-      this.#isWhereFirst = !this.#hasStateFields && [...expressions.used].every((name) => builtInNames.includes(name));
+      this.#isWhereFirst =
+        !this.#hasStateFields && [...expressions.usedNames].every((name) => builtInNames.includes(name));
     });
     const nextAt = this.#readAt();
-    mapDefined(find('total'), ({ node }) => this.#shapeParts.push(textOf(findChild(node, 'byLabel'))));
+    mapDefined(find('total'), ({ node }) => this.#stateHashInputs.push(textOf(findChild(node, 'byLabel'))));
     const window = mapDefined(find('window'), (field) => this.#readWindow(field));
     const alarm = mapDefined(find('alarm'), (field) => this.#readAlarm(field));
     this.#plan = {
       keyCapture: expressions.names.includes(eachText) && !builtInNames.includes(eachText) ? eachText : undefined,
       time,
-      ...analyzeKeys(ruleMap, canBeUndone(alarm, time ?? window ?? find('total'))),
+      ...analyzeKeys(ruleMap, needsOrderedReports(alarm, time ?? window ?? find('total'))),
       isOfDevices: itemsOf(find('from')?.node).some((node) =>
         /(?:^|\/)(?:device|device-state|mqtt)\//.test(textOf(node)),
       ),
@@ -143,8 +144,8 @@ export class PlanReader {
     if (this.#plan.alarm?.silentMs !== undefined) {
       find('window')?.refuse('a rule of its own for silent', 'a window beside it');
     }
-    if (this.#plan.alarm !== undefined && this.#plan.window === undefined) this.#snapshotUsedNames();
-    this.outputExpressions = this.#addNames(this.#plan.alarm === undefined ? [] : ['alarm']);
+    if (this.#plan.alarm !== undefined && this.#plan.window === undefined) this.#snapshotUsedVariables();
+    this.outputExpressions = this.#addVariables(this.#plan.alarm === undefined ? [] : ['alarm']);
   }
 
   /**
@@ -152,7 +153,7 @@ export class PlanReader {
    * expression uses. `readsValue` is true if a step, such as a custom one, may read the value of its message without an
    * expression.
    */
-  finish(name: string, readsValue: boolean, escalateMs: readonly number[]): RuleMemory {
+  finish(name: string, readsValue: boolean, escalateMs: readonly number[]): RuleStages {
     const { alarm, window, time, nextAt } = this.#plan;
     const keeps = this.#findValuesToStore();
     const joins = this.#joins.map((join) => ({ ...join, isWatched: join.isWatched && alarm?.silentMs !== undefined }));
@@ -161,8 +162,8 @@ export class PlanReader {
       (alarm ?? window ?? time ?? nextAt ?? everyMs ?? this.#find('total')) !== undefined ||
       Object.values(keeps).includes(true) ||
       joins.some(({ kind }) => kind === 'latest');
-    const showsCauseValue = readsValue || this.#expressions.used.has('value');
-    const shape = hashText(JSON.stringify(this.#shapeParts)) >>> 0;
+    const showsCauseValue = readsValue || this.#expressions.usedNames.has('value');
+    const shape = hashText(JSON.stringify(this.#stateHashInputs)) >>> 0;
     const plan = {
       ...this.#plan,
       alarm: alarm && { ...alarm, escalateMs },
@@ -184,13 +185,17 @@ export class PlanReader {
    * field of these variables is merely unknown. A field that is missing from any other variable, such as a table row,
    * is an error and fails the event.
    */
-  #findReadings(): readonly string[] {
+  #listDeviceVariables(): readonly string[] {
     const named = [...this.#joins.filter(({ kind }) => kind === 'latest'), ...this.#aggregates];
     return ['value', 'previous', 'latest', ...named.map(({ name }) => name)];
   }
 
   #readAlarm(field: FileField): RulePlan['alarm'] {
-    const sources = { roots: this.#findReadings(), aggregates: this.#aggregates, total: this.#find('total')?.node };
+    const sources = {
+      roots: this.#listDeviceVariables(),
+      aggregates: this.#aggregates,
+      total: this.#find('total')?.node,
+    };
     return readAlarm(field, sources, this.#whereText);
   }
 
@@ -205,9 +210,9 @@ export class PlanReader {
     alarm: RulePlan['alarm'],
   ): Pick<RulePlan, 'where' | 'evaluatedWhere'> {
     if (alarm === undefined) return { where, evaluatedWhere: undefined };
-    const evaluated = this.#skipMissing(where, 'failing');
+    const evaluated = this.#toPartialWhere(where, 'failing');
     return {
-      where: alarm.ifMissing === 'evaluate' ? evaluated : this.#skipMissing(where, 'missing'),
+      where: alarm.ifMissing === 'evaluate' ? evaluated : this.#toPartialWhere(where, 'missing'),
       evaluatedWhere: evaluated && ((message) => tryEvaluate(evaluated, message)),
     };
   }
@@ -217,9 +222,9 @@ export class PlanReader {
    * aggregate needs. If `unknownIf` is `missing`, a `null` field counts as missing too. If it is `failing`, it does
    * not.
    */
-  #skipMissing(where: RuleValue<boolean> | undefined, unknownIf: UnknownIf): RulePlan['where'] {
+  #toPartialWhere(where: RuleValue<boolean> | undefined, unknownIf: UnknownIf): RulePlan['where'] {
     const expressions = this.eventExpressions;
-    const passes = where && expressions.toPartial(this.#whereText, where, this.#findReadings(), unknownIf);
+    const passes = where && expressions.toThreeValued(this.#whereText, where, this.#listDeviceVariables(), unknownIf);
     const missingFinders = this.#aggregates.flatMap(({ text }) =>
       text === '' ? [] : expressions.toMissingFieldFinder(text, false, unknownIf),
     );
@@ -230,7 +235,7 @@ export class PlanReader {
     };
   }
 
-  #readRole(name: string, hasState: boolean): RuleMemory['role'] {
+  #readRole(name: string, hasState: boolean): RuleStages['role'] {
     const strict = this.#fields.get('strict');
     if (strict === true && !hasState) {
       this.#find('strict')?.refuse('strict in a rule with at, alarm or window', 'a rule without state');
@@ -239,8 +244,8 @@ export class PlanReader {
     // strict, but only an explicit `strict` changes the name, so the rule keeps its state. Adding `total` does change
     // the name: a node of an earlier release may still run the rule without the total, and must not own the keys of the
     // new version.
-    const source = (['at', 'total'] as const).find((one) => this.#find(one) !== undefined);
-    const role: RoleName = `rule${source === undefined ? '' : (`-${source}` as const)}${strict === true ? '-strict' : ''}/${name}`;
+    const roleVariant = (['at', 'total'] as const).find((one) => this.#find(one) !== undefined);
+    const role: RoleName = `rule${roleVariant === undefined ? '' : (`-${roleVariant}` as const)}${strict === true ? '-strict' : ''}/${name}`;
     return hasState ? { name: role, strict } : undefined;
   }
 
@@ -249,9 +254,9 @@ export class PlanReader {
    * after the window has closed reads a variable of that event.
    */
   #findValuesToStore(): RulePlan['keeps'] {
-    const { used } = this.#expressions;
+    const { usedNames: used } = this.#expressions;
     const isUsed = (name: string): boolean =>
-      this.#hasStateFields && (used.has(name) || this.#namesUsedEarly.includes(name));
+      this.#hasStateFields && (used.has(name) || this.#variablesUsedEarly.includes(name));
     const { keyCapture, window } = this.#plan;
     const availableWithoutEvent = new Set(['key', 'nowMs', 'published', keyCapture]);
     const eventNames = [...this.eventExpressions.names, ...this.#expressions.usedAttributes];
@@ -280,13 +285,13 @@ export class PlanReader {
     }
   }
 
-  #addStateNames(eachText: string): void {
+  #addStateVariables(eachText: string): void {
     const first = stateFields.map((name) => this.#find(name)).find((field) => field !== undefined);
-    for (const name of stateNames) {
+    for (const name of stateVariables) {
       const isTaken = this.#expressions.names.includes(name) && !(name === 'key' && eachText === name);
-      if (isTaken) first?.refuse(`a pattern whose captures are not called ${stateNames.join(', ')}`, `{${name}}`);
+      if (isTaken) first?.refuse(`a pattern whose captures are not called ${stateVariables.join(', ')}`, `{${name}}`);
     }
-    this.#addNames(stateNames);
+    this.#addVariables(stateVariables);
   }
 
   #readWindow(field: FileField): RulePlan['window'] {
@@ -294,22 +299,22 @@ export class PlanReader {
     const aggregates = readAggregates(this.#find('aggregate'));
     this.#aggregates = aggregates;
     // The names of aggregates are omitted, because renaming one does not change the stored state.
-    this.#shapeParts.push(
+    this.#stateHashInputs.push(
       meaning,
       aggregates.map(({ kind, text }) => [kind, withoutSpaces(text)]),
     );
-    this.#addNames([...aggregates.map(({ name }) => name), 'windowStartMs', 'windowEndMs']);
-    this.#snapshotUsedNames();
+    this.#addVariables([...aggregates.map(({ name }) => name), 'windowStartMs', 'windowEndMs']);
+    this.#snapshotUsedVariables();
     return { ...bounds, aggregates, having: this.#fields.get('having') };
   }
 
   /**
-   * Moves the variables used so far to `#namesUsedEarly`, so that `used` then collects only those of later expressions.
+   * Moves the variables used so far to `#variablesUsedEarly`, so that `used` then collects only those of later expressions.
    */
-  #snapshotUsedNames(): void {
-    const { used } = this.#expressions;
+  #snapshotUsedVariables(): void {
+    const { usedNames: used } = this.#expressions;
     this.#deferred.afterEarlier(() => {
-      this.#namesUsedEarly = [...used];
+      this.#variablesUsedEarly = [...used];
       used.clear();
     });
   }
@@ -319,18 +324,18 @@ export class PlanReader {
     if (field === undefined) return undefined;
     const timeZone = readTimeZone(this.#find('timeZone'));
     const text = field.read(ruleFields.shape.at);
-    this.#shapeParts.push(text.trim().split(/\s+/), timeZone);
+    this.#stateHashInputs.push(text.trim().split(/\s+/), timeZone);
     return text === '' ? undefined : readSchedule(field, timeZone);
   }
 
-  /** Returns the source of a field, and adds it to `#shapeParts`. */
-  #readShapeText(name: 'each' | 'time'): string {
+  /** Returns the source of a field, and adds it to `#stateHashInputs`. */
+  #readSourceForHash(name: 'each' | 'time'): string {
     const text = this.#find(name)?.literal(expectedOf(ruleFields.shape[name])).trim() ?? '';
-    this.#shapeParts.push(withoutSpaces(text));
+    this.#stateHashInputs.push(withoutSpaces(text));
     return text;
   }
 
-  #addNames(names: readonly string[]): ExpressionCompiler {
+  #addVariables(names: readonly string[]): ExpressionCompiler {
     if (names.length > 0) this.#expressions = this.#expressions.withVariables(names);
     return this.#expressions;
   }
@@ -347,11 +352,15 @@ const fieldDependencies = [
 /**
  * True if the alarm must drop a delayed report, because it could undo what a newer one did, such as clear an alarm that
  * the newer report has raised. That cannot happen with a `silent` alarm, which has no `raise`, nor with `times` without
- * `clear`, which only counts events. `order` is the `time`, `window` or `total` of the rule, if it has one. Those deal
+ * `clear`, which only counts events. `orderingField` is the `time`, `window` or `total` of the rule, if it has one. Those deal
  * with the order of events themselves.
  */
-function canBeUndone(alarm: RulePlan['alarm'], order: unknown): boolean {
-  return order === undefined && alarm?.raise !== undefined && (alarm.times === undefined || alarm.clear !== undefined);
+function needsOrderedReports(alarm: RulePlan['alarm'], orderingField: unknown): boolean {
+  return (
+    orderingField === undefined &&
+    alarm?.raise !== undefined &&
+    (alarm.times === undefined || alarm.clear !== undefined)
+  );
 }
 
 /**
@@ -365,7 +374,7 @@ function toIsPropertyMissing(
   where: string | undefined,
 ): RulePlan['isMissingProperty'] {
   const findInWhere = where === undefined ? undefined : expressions.toMissingFieldFinder(where, true, 'failing');
-  const servesAsPrevious = expressions.toServesAsPrevious(where === undefined ? [] : [where]);
+  const servesAsPrevious = expressions.toPreviousPropertyTest(where === undefined ? [] : [where]);
   return (report, error) =>
     (findMissingField(error) ?? findInWhere?.(report))?.startsWith('value.properties.') === true &&
     !servesAsPrevious(report);

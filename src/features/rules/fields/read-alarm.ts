@@ -54,10 +54,10 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     compiled: RuleValue<boolean> | undefined,
     mode = unknownIf,
   ): PartialCondition | undefined =>
-    compiled && unknownIfExpiredDiffers(expressions.toPartial(text, compiled, sources.roots, mode));
+    compiled && unknownIfExpiredDiffers(expressions.toThreeValued(text, compiled, sources.roots, mode));
   // Compiles a condition in the mode `failing`, whatever the rule has chosen. With it, the rule can warn its author
   // when the default mode has ignored an event that would otherwise have counted.
-  const toEvaluated = (text: string, compiled: RuleValue<boolean> | undefined): PartialCondition | undefined => {
+  const toFailingMode = (text: string, compiled: RuleValue<boolean> | undefined): PartialCondition | undefined => {
     const condition = toPartial(text, compiled, 'failing');
     return condition && ((message) => tryEvaluate(condition, message));
   };
@@ -65,26 +65,27 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
   // The argument `true` also finds a field that only one branch of `&&`, `||` or `?:` needs.
   const missingFinders = conditions.map((one) => expressions.toMissingFieldFinder(one, true, unknownIf));
   // `severity` is either a fixed severity or a map from severities to their conditions.
-  const levels = alarmSeverities.flatMap((name) => {
+  const severityConditions = alarmSeverities.flatMap((name) => {
     if (typeof severity === 'string') return [];
     const holds = toPartial(textOf(findChild(fields.optional('severity')?.node, name)), severity[name]);
     return holds === undefined ? [] : [{ name, holds }];
   });
-  const usesAbsence = ifMissing === 'evaluate' ? testsPresence : (node: ASTNode): boolean => readsAbsence(node, false);
+  const dependsOnAbsence =
+    ifMissing === 'evaluate' ? testsPresence : (node: ASTNode): boolean => readsAbsence(node, false);
   const timesWithin = times === undefined || within === undefined ? undefined : { count: times, withinMs: within };
   return {
     raise: toPartial(raiseText, raise),
     clear: toPartial(clearText, clear),
     ifMissing,
-    evaluated: { raise: toEvaluated(raiseText, raise), clear: toEvaluated(clearText, clear) },
+    evaluated: { raise: toFailingMode(raiseText, raise), clear: toFailingMode(clearText, clear) },
     findMissing: (message) =>
       missingFinders.reduce<string | undefined>((found, one) => found ?? one(message), undefined),
     findMissingForClear: clear && expressions.toMissingFieldFinder(clearText, false, 'failing'),
     // Whether a report has a property that the conditions read from the variable `previous`.
-    servesAsPrevious: expressions.toServesAsPrevious(conditions),
+    servesAsPrevious: expressions.toPreviousPropertyTest(conditions),
     // Whether the absence of a field has a meaning for the alarm, as in `!has(value.properties.heartbeat)`.
     readsAbsence: () =>
-      [raiseText, clearText].some((text) => text !== '' && usesAbsence(expressions.parse(text))) ||
+      [raiseText, clearText].some((text) => text !== '' && dependsOnAbsence(expressions.parse(text))) ||
       (where !== '' && readsAbsence(expressions.parse(where), true)),
     forMs,
     clearForMs: clearFor,
@@ -99,7 +100,9 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
       if (typeof severity === 'string') return severity;
       // Choose the first severity whose condition holds. A condition that is unknown counts as true only for the
       // current severity, so that a report without the field does not lower it.
-      return levels.find(({ name, holds }) => holds(message) ?? name === currentSeverity)?.name ?? 'warning';
+      return (
+        severityConditions.find(({ name, holds }) => holds(message) ?? name === currentSeverity)?.name ?? 'warning'
+      );
     },
   };
 }

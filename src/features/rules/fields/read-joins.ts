@@ -33,7 +33,7 @@ export function readJoins(field: FileField | undefined, watched: readonly string
   const joins: JoinPlan[] = [];
   for (const [name, one] of field?.entries(expectedOf(ruleFields.shape.with)) ?? []) {
     const withEarlierJoins = one.withVariables(joins.map((join) => join.name));
-    if (!withEarlierJoins.takeCapacityForName(joins.length)) break;
+    if (!withEarlierJoins.reserveName(joins.length)) break;
     if (checkName(name, one)) joins.push(readJoin(name, withEarlierJoins, watched));
   }
   return joins;
@@ -66,7 +66,7 @@ function readJoin(name: string, field: FileField, watched: readonly string[]): J
     (one) => fields.optional(one) !== undefined,
   );
   if (second !== undefined) field.refuse(what, `both ${kind} and ${second}`);
-  const source = fields.required(kind).placed(what, kind === 'table')?.text ?? '';
+  const source = fields.required(kind).readSourceText(what, kind === 'table')?.text ?? '';
   if (kind === 'latest') {
     fields.optional('key')?.refuse("the key inside the topic, as in '/weather/{city}'", 'a field key');
     const topicOf = fields.required(kind).topic(what, { isPublished: false });

@@ -39,7 +39,7 @@ export function readSecret(field: FileField, what: string, escape?: (text: strin
   const secret = readAnyForm(field, what, escape);
   const readsNodeSecret = secret.outline.includes(secretMark) && field.node?.tag !== '!file';
   // `reach` is set only for a new rule of a tenant.
-  if (readsNodeSecret && field.scope.secrets.reach !== undefined) {
+  if (readsNodeSecret && field.scope.fileSettings.reach !== undefined) {
     field.refuse('the text itself, because a tenant reads no variable or file of a node', 'another form');
   }
   return secret;
@@ -48,13 +48,13 @@ export function readSecret(field: FileField, what: string, escape?: (text: strin
 /** Reports an error if a tenant may not reach the server. `outline` is the `SecretText.outline` of its URL. */
 export function checkServer(field: FileField, outline: string): void {
   const [server = ''] = /^\w+:\/\/[^/?]*/.exec(outline) ?? [];
-  if (outline.includes(secretMark) || field.scope.secrets.reach?.allowsServer(server) !== false) return;
+  if (outline.includes(secretMark) || field.scope.fileSettings.reach?.allowsServer(server) !== false) return;
   field.refuse('a server that the operator has put into allowedOrigins of the tenant', server);
 }
 
 function readAnyForm(field: FileField, what: string, escape?: (text: string) => string): SecretText {
   if (field.isMap) return toSecret([readNamed(field)]);
-  const placed = field.placed(what, true);
+  const placed = field.readSourceText(what, true);
   if (placed === undefined) return toSecret([placeholderSecret]);
   try {
     if (field.node?.tag === '!file') return toSecret([readFile(field, placed.text)]);
@@ -93,13 +93,13 @@ function checkName(field: Pick<FileField, 'refuse'>, secret: NamedSecret): Named
 
 function readFile({ scope }: FileField, name: string): NamedSecret {
   // A check or a dry run reads no files, and gets a placeholder.
-  const text = scope.secrets.readFile?.(name).trim() ?? `!file ${name}`;
+  const text = scope.fileSettings.readFile?.(name).trim() ?? `!file ${name}`;
   if (text === '') throw new Error(`the file ${name} is empty`);
   return { source: 'file', name, text };
 }
 
 function readPlain(field: FileField, text: string): readonly SecretPart[] {
-  const { keepsPlaceholders, warn } = field.scope.secrets;
+  const { keepsPlaceholders, warn } = field.scope.fileSettings;
   // `keepsPlaceholders` marks a rule that was stored by a release in which `${NAME}` was literal text. It stays
   // literal.
   if (keepsPlaceholders !== true) {

@@ -48,7 +48,7 @@ export function positionIn(document: YamlDocument, node: ParsedNode, text: strin
   const [begin] = node.range;
   const type = isScalar(node) ? node.type : undefined;
   const start = type === Scalar.QUOTE_DOUBLE || type === Scalar.QUOTE_SINGLE ? begin + 1 : begin;
-  if (document.text.startsWith(text, start)) return document.placeAt(start + Math.min(offset, text.length));
+  if (document.text.startsWith(text, start)) return document.positionAt(start + Math.min(offset, text.length));
   // A multi-line string differs from its source in the file only in white space, so walk through the visible characters
   // of both in step.
   const visible = /\S/g;
@@ -56,15 +56,15 @@ export function positionIn(document: YamlDocument, node: ParsedNode, text: strin
   visible.lastIndex = isBlock ? document.text.indexOf('\n', begin) : start;
   for (const textChar of text.matchAll(/\S/g)) {
     const found = visible.exec(document.text);
-    if (found?.[0] !== textChar[0]) return document.placeAt(begin);
-    if (textChar.index >= offset) return document.placeAt(found.index);
+    if (found?.[0] !== textChar[0]) return document.positionAt(begin);
+    if (textChar.index >= offset) return document.positionAt(found.index);
   }
-  return document.placeAt(visible.lastIndex);
+  return document.positionAt(visible.lastIndex);
 }
 
 /** Returns the position of the YAML tag of a node. */
 export function positionOfTag(document: YamlDocument, node: ParsedNode): SourcePosition {
-  return document.placeAt(document.text.lastIndexOf('!', node.range[0]));
+  return document.positionAt(document.text.lastIndexOf('!', node.range[0]));
 }
 
 /** Describes a node for an error message. With `isSecret`, only the type is shown. */

@@ -16,7 +16,7 @@ export interface FlowPlan {
   /** The delays of the `escalate` items, in ascending order. */
   readonly escalateMs: readonly number[];
   /** True if any step is a custom step, which the application has defined. */
-  readonly hasProgramStep: boolean;
+  readonly hasCustomStep: boolean;
 }
 
 /** One step: its work, and modifiers such as condition, loop and retry. */
@@ -52,7 +52,7 @@ export type StepWork =
        * True for a custom step. A built-in step whose expression runs too long is interrupted and later run again from
        * the start. A custom step may already have had a side effect by then, so it is never interrupted.
        */
-      readonly isOfProgram?: boolean;
+      readonly isCustom?: boolean;
     }
   | { readonly kind: 'steps' | 'parallel'; readonly steps: readonly StepPlan[] };
 

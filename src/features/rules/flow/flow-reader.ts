@@ -40,9 +40,9 @@ const escalationsMax = 10;
 
 /** Recursive parser for the steps of one rule. It tracks the variables and the retry policy that are in scope. */
 class FlowReader {
-  readonly #steps: RuleSteps;
+  readonly #stepTypes: RuleSteps;
   /** Names of all named steps so far. They are unique within a rule. */
-  readonly #names: string[] = [];
+  readonly #stepNames: string[] = [];
   /** Variables in scope for the next step: the results of named steps, `item` and `error`. */
   #variablesInScope: readonly string[] = [];
   /** The `retry` of the nearest enclosing step, or else of the rule. */
@@ -50,16 +50,16 @@ class FlowReader {
   #hasCustomStep = false;
 
   constructor(steps: RuleSteps) {
-    this.#steps = steps;
+    this.#stepTypes = steps;
   }
 
   *read(find: FindField): Sliced<FlowPlan> {
     // If the application has a custom step type with the name of a built-in field, such as `retry`, the field belongs
     // to that custom step.
-    const findBuiltInField: FindField = (name) => (Object.hasOwn(this.#steps, name) ? undefined : find(name));
+    const findBuiltInField: FindField = (name) => (Object.hasOwn(this.#stepTypes, name) ? undefined : find(name));
     this.#retry = readRetry(findBuiltInField('retry'));
     const actions: StepPlan[] = [];
-    for (const [path, step] of Object.entries(this.#steps)) {
+    for (const [path, step] of Object.entries(this.#stepTypes)) {
       const field = find(path);
       // Filters are not actions. A step type with a default also runs in a rule that does not mention it.
       if (step.role === 'filter' || (field === undefined && step.default === undefined)) continue;
@@ -80,12 +80,12 @@ class FlowReader {
     }
     const escalateMs = yield* this.#readEscalations(
       findBuiltInField('escalate'),
-      find('alarm') !== undefined && !Object.hasOwn(this.#steps, 'alarm'),
+      find('alarm') !== undefined && !Object.hasOwn(this.#stepTypes, 'alarm'),
       actions,
     );
-    this.#variablesInScope = [...this.#names];
+    this.#variablesInScope = [...this.#stepNames];
     const onFailure = yield* this.#readFailurePath(findBuiltInField('onFailure'), 'onFailure');
-    return { actions, onFailure, names: this.#names, escalateMs, hasProgramStep: this.#hasCustomStep };
+    return { actions, onFailure, names: this.#stepNames, escalateMs, hasCustomStep: this.#hasCustomStep };
   }
 
   /** Appends the items of `escalate` to `actions`, and returns their delays. */
@@ -95,7 +95,7 @@ class FlowReader {
     if (items.length > escalationsMax) field?.refuse(`at most ${escalationsMax} steps`, String(items.length));
     const timesMs: number[] = [];
     for (const item of items.slice(0, escalationsMax)) {
-      const fields = item.open(escalationFields, ['after', ...modifierNames, ...this.#kinds]);
+      const fields = item.open(escalationFields, ['after', ...modifierNames, ...this.#actionNames]);
       const [afterMs, after] = [fields.get('after'), fields.optional('after')];
       if (afterMs <= (timesMs.at(-1) ?? 0)) {
         after?.refuse('a later time than in the step before; each counts from the raise', describe(after.node));
@@ -109,15 +109,17 @@ class FlowReader {
   }
 
   /** The field names that can be the action of a step. */
-  get #kinds(): readonly string[] {
-    return [...new Set([...Object.keys(this.#steps), ...listFields])].filter((name) => !modifierNames.includes(name));
+  get #actionNames(): readonly string[] {
+    return [...new Set([...Object.keys(this.#stepTypes), ...listFields])].filter(
+      (name) => !modifierNames.includes(name),
+    );
   }
 
   /** Returns how long a step of this type waits, and whether it is a custom step. Also sets `#hasCustomStep`. */
-  #classifyStep(step: RuleStep): { readonly wait: StepWait; readonly isOfProgram: boolean } {
+  #classifyStep(step: RuleStep): { readonly wait: StepWait; readonly isCustom: boolean } {
     const isOfProgram = !Object.values(builtInSteps).includes(step);
     this.#hasCustomStep ||= isOfProgram;
-    return { wait: waitOfStep(step), isOfProgram };
+    return { wait: waitOfStep(step), isCustom: isOfProgram };
   }
 
   /** Parses a list of steps. In a `parallel` list, the steps cannot use each other's results. */
@@ -128,44 +130,44 @@ class FlowReader {
       return [];
     }
     const before = this.#variablesInScope;
-    const after = new Set(before);
+    const variablesAfterList = new Set(before);
     const steps: StepPlan[] = [];
     for (const item of field.items('a list of steps')) {
       if (path.endsWith('parallel')) this.#variablesInScope = before;
       steps.push(yield* this.#readItem(item, `${path}.${steps.length + 1}`));
-      for (const name of this.#variablesInScope) after.add(name);
+      for (const name of this.#variablesInScope) variablesAfterList.add(name);
       yield;
     }
-    this.#variablesInScope = [...after];
+    this.#variablesInScope = [...variablesAfterList];
     return steps;
   }
 
   /** Parses one step. `callerFields` names additional fields of the item, which the caller reads itself. */
   *#readItem(item: FileField, path: string, callerFields: readonly string[] = []): Sliced<StepPlan> {
-    const kinds = this.#kinds.filter((name) => !callerFields.includes(name));
+    const kinds = this.#actionNames.filter((name) => !callerFields.includes(name));
     const fields = item
       .open(stepFields, [...callerFields, ...modifierNames, ...kinds])
       .map((field) => field.withVariables(this.#variablesInScope));
     const find = fields.optional;
-    const [before, outerRetry] = [this.#variablesInScope, this.#retry];
+    const [outerVariables, outerRetry] = [this.#variablesInScope, this.#retry];
     const items = fields.get('forEach');
-    if (items !== undefined) this.#variablesInScope = [...before, 'item'];
+    if (items !== undefined) this.#variablesInScope = [...outerVariables, 'item'];
     const condition = fields.get('if');
     const select = fields.get('select');
     const retry = readRetry(find('retry')) ?? outerRetry;
-    const presentKinds = kinds.filter((name) => find(name) !== undefined);
-    if (presentKinds.length > 1) {
-      item.refuse('one action in each step; begin the next step with -', presentKinds.join(' and '));
+    const presentActions = kinds.filter((name) => find(name) !== undefined);
+    if (presentActions.length > 1) {
+      item.refuse('one action in each step; begin the next step with -', presentActions.join(' and '));
     }
     this.#retry = retry;
-    const work = yield* this.#readWork(presentKinds[0] ?? '', find, path);
+    const work = yield* this.#readWork(presentActions[0] ?? '', find, path);
     this.#retry = outerRetry;
-    if (work === computeValue && item.isMap && (select === undefined || find('name') === undefined)) {
+    if (work === selectOnlyWork && item.isMap && (select === undefined || find('name') === undefined)) {
       item.refuse(`a step with one of ${kinds.join(', ')}, or with name and select`, 'none of them');
     }
     const otherwise = yield* this.#readElse(find, path);
     const onFailure = yield* this.#readFailurePath(find('onFailure'), `${path}.onFailure`);
-    if (items !== undefined) this.#variablesInScope = before;
+    if (items !== undefined) this.#variablesInScope = outerVariables;
     const isOptional = fields.get('optional');
     return {
       path,
@@ -182,8 +184,8 @@ class FlowReader {
   }
 
   *#readWork(kind: string, find: FindField, path: string): Sliced<StepWork> {
-    const [field, step] = [find(kind), this.#steps[kind]];
-    if (field === undefined) return computeValue;
+    const [field, step] = [find(kind), this.#stepTypes[kind]];
+    if (field === undefined) return selectOnlyWork;
     if (step !== undefined) {
       return { kind: step.role ?? 'action', create: readStep(kind, step, field), ...this.#classifyStep(step) };
     }
@@ -208,19 +210,19 @@ class FlowReader {
 
   #readName(field: FileField | undefined): string | undefined {
     const name = field?.read(stepFields.shape.name) ?? '';
-    if (field === undefined || name === '' || !field.takeCapacityForName(this.#names.length)) return undefined;
-    if (!field.isFreeName(name) || [...this.#names, 'error', 'item'].includes(name)) {
+    if (field === undefined || name === '' || !field.reserveName(this.#stepNames.length)) return undefined;
+    if (!field.isFreeName(name) || [...this.#stepNames, 'error', 'item'].includes(name)) {
       field.refuse('a name of letters, digits and _ that expressions do not have yet', JSON.stringify(name));
       return undefined;
     }
-    this.#names.push(name);
+    this.#stepNames.push(name);
     this.#variablesInScope = [...this.#variablesInScope, name];
     return name;
   }
 }
 
 /** The work of a step that has only `name` and `select`. */
-const computeValue: StepWork = {
+const selectOnlyWork: StepWork = {
   kind: 'action',
   wait: 'none',
   create: (context) => ({

@@ -13,10 +13,10 @@ import { TenantQuota } from '../quota/tenant-quota.js';
 import type { CreateNode, FlowPlan, StepPlan, StepWork } from './flow-plan.js';
 
 /** Fixed CPU cost of running one action. */
-const actionSteps = 30;
+const actionCost = 30;
 
 /** CPU cost of reporting that a step has failed. Each `forEach` item is charged as if all its steps failed. */
-const failureSteps = 200;
+const failureCost = 200;
 
 /** Estimated heap size of the promises and the timer of a waiting step. */
 const waitBytes = 1000;
@@ -31,7 +31,7 @@ export function meterFlow(flow: FlowPlan, budget: Budget): FlowPlan {
     ...step,
     work: 'steps' in step.work ? { ...step.work, steps: meterList(step.work.steps) } : meterAction(step.work, budget),
     // Each item copies all variables, so the number of named steps adds to its cost.
-    items: step.items && meterItems(step.items, countSteps(step) * failureSteps + flow.names.length, budget),
+    items: step.items && meterItems(step.items, countNestedSteps(step) * failureCost + flow.names.length, budget),
     otherwise: step.otherwise && meterList(step.otherwise),
     onFailure: step.onFailure && meterList(step.onFailure),
   });
@@ -45,7 +45,7 @@ export function meterFilter(create: CreateNode, budget: Budget): CreateNode {
 
 function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget): StepWork {
   const quota = TenantQuota.of(budget);
-  const { steps, suspension } = quota;
+  const { steps: memoryAccount, suspension } = quota;
   return {
     ...work,
     create: (context) => {
@@ -59,26 +59,26 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
       return {
         kind: node.kind,
         handle: (message, output) => {
-          budget.spendOutsideEvaluation(actionSteps);
-          // `weigh` charges the budget in proportion to the size of a value.
-          budget.weigh(message.headers);
+          budget.spendOutsideEvaluation(actionCost);
+          // `spendForSize` charges the budget in proportion to the size of a value.
+          budget.spendForSize(message.headers);
           // The result of `select` is charged in `meterValue`. Without `select`, the action sends the value of the
           // event, so that is charged here.
-          if (context.select === undefined) budget.weigh(message.value);
+          if (context.select === undefined) budget.spendForSize(message.value);
           // The step completes synchronously, so it retains no memory.
           if (work.wait === 'none') return node.handle(message, output);
           // A waiting step retains the event and the results of all earlier steps.
           const bytes = waitBytes + messageToHeapBytes(message);
-          if (!steps.hasCapacity(bytes)) throw steps.refuse();
+          if (!memoryAccount.hasCapacity(bytes)) throw memoryAccount.refuse();
           // A sequence of steps may have begun before the suspension. It then pauses here, before its next asynchronous
           // step.
           const running = suspension.isOn
             ? suspension.whenOver(context.cancel).then(() => node.handle(message, output))
             : node.handle(message, output);
           if (running === undefined) return undefined;
-          steps.bytes += bytes;
+          memoryAccount.bytes += bytes;
           return (node.kind === 'delay' ? running.then(awaitSuspensionEnd) : running).finally(
-            () => (steps.bytes -= bytes),
+            () => (memoryAccount.bytes -= bytes),
           );
         },
       };
@@ -94,7 +94,7 @@ function meterValue(valueOf: RuleValue, budget: Budget): RuleValue {
   return (message) => {
     const value = valueOf(message);
     budget.begin();
-    budget.weigh(value);
+    budget.spendForSize(value);
     return value;
   };
 }
@@ -111,7 +111,7 @@ function meterItems(itemsOf: RuleValue, costPerItem: number, budget: Budget): Ru
   };
 }
 
-function countSteps({ work, otherwise = [], onFailure = [] }: StepPlan): number {
+function countNestedSteps({ work, otherwise = [], onFailure = [] }: StepPlan): number {
   const inner = [...('steps' in work ? work.steps : []), ...otherwise, ...onFailure];
-  return inner.reduce((count, step) => count + countSteps(step), 1);
+  return inner.reduce((count, step) => count + countNestedSteps(step), 1);
 }

@@ -97,7 +97,7 @@ export class AlarmMachine {
    * alarm or its `for` timer under the option `ifMissing: evaluate`, which evaluates such events where possible.
    * Returns `undefined` if the conditions would have no result then either.
    */
-  wouldCount({ alarm, holdsMs }: KeyState, message: RuleMessage): boolean | undefined {
+  wouldAffectAlarm({ alarm, holdsMs }: KeyState, message: RuleMessage): boolean | undefined {
     const { raise, clear } = this.#plan.evaluated;
     const isActive = alarm?.active === true;
     if (isActive && clear !== undefined) return clear(message);
@@ -125,7 +125,7 @@ export class AlarmMachine {
     const shouldClear = this.#shouldClear(message, isHit);
     if (shouldClear === true) {
       if (this.#waitsToClear(state, message, timeMs)) return undefined;
-      return this.#clear(state, this.#withValue(alarm, message), message, this.#toEventMs(state, nowMs));
+      return this.#clear(state, this.#updateFromEvent(alarm, message), message, this.#toChangeTimeMs(state, nowMs));
     }
     if (shouldClear === false || isHit === true) state.holdsMs = undefined;
     if (isHit !== undefined) return this.#evaluateSeverity(state, alarm, message, nowMs);
@@ -136,7 +136,7 @@ export class AlarmMachine {
    * True if an empty window could clear the alarm or cancel the `for` wait. With `times` and no `clear`, the `within`
    * timer clears the alarm instead.
    */
-  awaitsWindow({ alarm, holdsMs, isQuiet }: KeyState): boolean {
+  needsEmptyWindow({ alarm, holdsMs, isQuiet }: KeyState): boolean {
     const { times, clear } = this.#plan;
     return !isQuiet && (alarm?.active === true ? times === undefined || clear !== undefined : holdsMs !== undefined);
   }
@@ -178,7 +178,7 @@ export class AlarmMachine {
       state.cause = toStoredMessage(message);
       return undefined;
     }
-    return this.#clear(state, this.#withValue(alarm, message), message, this.#toEventMs(state, nowMs));
+    return this.#clear(state, this.#updateFromEvent(alarm, message), message, this.#toChangeTimeMs(state, nowMs));
   }
 
   /** Returns the deadline of a timer on the clock of the node, or `Infinity` if the timer is not running. */
@@ -245,9 +245,11 @@ export class AlarmMachine {
     if (this.#computeMissingWait(state, message)) return undefined;
     if (alarm?.active !== true) return this.#raise(state, message, dueMs, nowMs);
     if (this.dueMs(state, 'clearFor') === dueMs) {
-      return this.#clear(state, this.#withValue(alarm, message), message, this.#toEventMs(state, dueMs));
+      return this.#clear(state, this.#updateFromEvent(alarm, message), message, this.#toChangeTimeMs(state, dueMs));
     }
-    if (this.dueMs(state, 'within') === dueMs) return this.#clear(state, alarm, message, this.#toEventMs(state, dueMs));
+    if (this.dueMs(state, 'within') === dueMs) {
+      return this.#clear(state, alarm, message, this.#toChangeTimeMs(state, dueMs));
+    }
     const muted = this.#effects.findMute?.(state, nowMs);
     if (muted !== undefined) {
       state.alarm = { ...alarm, muted };
@@ -311,7 +313,7 @@ export class AlarmMachine {
    * the device is sending buffered events, and the change gets the time at which they happened. That requires a
    * plausible date: a device time before `unsetBeforeMs` means that its clock is not set.
    */
-  #toEventMs({ skewMs = 0 }: KeyState, nowMs: number): number {
+  #toChangeTimeMs({ skewMs = 0 }: KeyState, nowMs: number): number {
     const isBacklog = skewMs < -this.#rule.lateMs && this.#plan.silentMs === undefined;
     return isBacklog && nowMs + skewMs >= unsetBeforeMs ? Math.round(nowMs + skewMs) : nowMs;
   }
@@ -376,7 +378,7 @@ export class AlarmMachine {
     if (severity === alarm.severity) return undefined;
     const muted = alarm.muted ?? this.#effects.findMute?.(state, nowMs);
     const changed = { ...alarm, change: 'severity', severity, ...(muted && { muted }) } as const;
-    return recordChange(state, this.#withValue(changed, message), message, this.#toEventMs(state, nowMs));
+    return recordChange(state, this.#updateFromEvent(changed, message), message, this.#toChangeTimeMs(state, nowMs));
   }
 
   /** Returns when the mute ends, or 0 (due immediately) if it was ended early or no longer matches the device. */
@@ -404,17 +406,17 @@ export class AlarmMachine {
   #raise(state: KeyState, message: RuleMessage, nowMs: number, presentMs: number = nowMs): KeyOutput {
     const { key } = state;
     const rule = this.#rule.name;
-    const atMs = nextChangeMs(state, this.#toEventMs(state, nowMs));
+    const atMs = nextChangeMs(state, this.#toChangeTimeMs(state, nowMs));
     const severity = this.#tryEvaluate(this.#plan.severity, message) ?? 'warning';
     const id = `${rule}/${key}/${atMs}`;
-    const why = this.#explain(state, message);
+    const explanation = this.#explain(state, message);
     state.holdsMs = undefined;
     state.waitMs = undefined;
     state.isQuiet = false;
     state.toldMs = nowMs;
     state.unseenMs = this.#plan.escalateMs.length > 0 ? nowMs : undefined;
-    state.alarm = this.#withEvent(
-      { id, rule, key, change: 'raised', active: true, seen: false, severity, raisedMs: atMs, atMs, ...why },
+    state.alarm = this.#withEventFields(
+      { id, rule, key, change: 'raised', active: true, seen: false, severity, raisedMs: atMs, atMs, ...explanation },
       message,
     );
     const muted = this.#effects.findMute?.(state, presentMs);
@@ -449,8 +451,8 @@ export class AlarmMachine {
    * tenant than the one that raised the alarm. `reason` and `readings` are then dropped. They describe the earlier
    * device, so they would blame the wrong one, and be shown to accounts that may see only the new one.
    */
-  #withValue(before: Alarm, message: RuleMessage): Alarm {
-    const alarm = this.#withEvent(before, message);
+  #updateFromEvent(before: Alarm, message: RuleMessage): Alarm {
+    const alarm = this.#withEventFields(before, message);
     if (alarm.tenant === before.tenant && (before.device ?? alarm.device) === alarm.device) return alarm;
     const { reason: _reason, readings: _readings, ...bare } = alarm;
     return bare;
@@ -460,7 +462,7 @@ export class AlarmMachine {
    * Sets `value`, `tenant` and `device` from an event. A rule of the operator can get the events of tenants. The device
    * names in such an event are unique only within its tenant, so the alarm records that tenant.
    */
-  #withEvent({ tenant: _tenant, device: _device, ...alarm }: Omit<Alarm, 'value'>, message: RuleMessage): Alarm {
+  #withEventFields({ tenant: _tenant, device: _device, ...alarm }: Omit<Alarm, 'value'>, message: RuleMessage): Alarm {
     const [value, tenant] = [this.#valueOf(message), findEventTenant(this.#rule, message)];
     if (tenant !== undefined) return this.#withDevice({ ...alarm, value, tenant }, undefined);
     // A window may contain events of several devices, so its last event does not identify the device.

@@ -3,7 +3,7 @@
  * drops old messages, so that a delayed report cannot clear an alarm. Without this detection it would drop all reports
  * of a device whose clock has been reset. The state of a rule is kept per key, which here is one device.
  *
- * The position of a message is a `Reading`, the tuple `[deviceHash, order, mustStore]`. `mustStore` is true if the rule
+ * The position of a message is a `MessagePosition`, the tuple `[deviceHash, order, mustStore]`. `mustStore` is true if the rule
  * has to store the position itself, because the cluster does not keep it with the latest values of the device.
  *
  * `order` is a tuple too:
@@ -15,7 +15,7 @@
 import { hashText } from '../../../base/hash.js';
 import { findOrder, isOlder } from '../../devices/api/machine/report-order.js';
 import type { RuleMessage } from '../api.js';
-import type { KeyState, Reading } from './key-state.js';
+import type { KeyState, MessagePosition } from './key-state.js';
 import { dayMs } from './window-calendar.js';
 
 /**
@@ -23,9 +23,9 @@ import { dayMs } from './window-calendar.js';
  */
 export const unsetBeforeMs = 978_307_200_000;
 const yearMs = 365 * dayMs;
-/** A device clock counts as set back after `lateRunMin` consecutive late events over at least `lateRunMsMin`. */
-const lateRunMin = 3;
-const lateRunMsMin = 60_000;
+/** A device clock counts as set back after `lateStreakMin` consecutive late events over at least `lateStreakMsMin`. */
+const lateStreakMin = 3;
+const lateStreakMsMin = 60_000;
 
 /**
  * Returns the newest time that a key has seen, or `-Infinity` for a new key. It is the latest of these times: that of
@@ -37,7 +37,7 @@ export function newestMs({ held, eventMs = -Infinity, closedMs = -Infinity, read
 }
 
 /** Returns the position of a report or an event of a device, or `undefined` for any other message. */
-export function findReading(message: RuleMessage, nowMs: number): Reading | undefined {
+export function findPosition(message: RuleMessage, nowMs: number): MessagePosition | undefined {
   const order = findOrder(message, nowMs);
   if (order === undefined) return undefined;
   const { topic } = message;
@@ -48,14 +48,14 @@ export function findReading(message: RuleMessage, nowMs: number): Reading | unde
 }
 
 /** True if both positions are from the same device, and `next` is older than `last`. */
-export function isOlderReading(next: Reading | undefined, last: Reading | undefined): boolean {
+export function isOlderPosition(next: MessagePosition | undefined, last: MessagePosition | undefined): boolean {
   return next !== undefined && next[0] === last?.[0] && isOlder(next[1], last[1]);
 }
 
 /** Returns the position with its arrival time capped at `limitMs`. */
-export function limitArrival(reading: Reading, limitMs: number): Reading {
-  const [source, [connection, arrival, arrivedMs, ...deviceTime], mustStore] = reading;
-  return arrivedMs <= limitMs ? reading : [source, [connection, arrival, limitMs, ...deviceTime], mustStore];
+export function limitArrival(position: MessagePosition, limitMs: number): MessagePosition {
+  const [deviceHash, [connection, arrival, arrivedMs, ...deviceTime], mustStore] = position;
+  return arrivedMs <= limitMs ? position : [deviceHash, [connection, arrival, limitMs, ...deviceTime], mustStore];
 }
 
 /** True if `timeMs` shows that the device clock of a key, which had a real date before, has been reset. */
@@ -71,8 +71,8 @@ export function isClockReset(state: KeyState, timeMs: number): boolean {
 export function recordLateEvent(state: KeyState, timeMs: number, nowMs: number): boolean {
   // The current streak of late events has the arrival time and the timestamp of its first event, and its length.
   const [sinceMs, firstMs, count] = state.lateRun ?? [nowMs, timeMs, 0];
-  const [passedMs, movedMs] = [nowMs - sinceMs, timeMs - firstMs];
-  const followsRealTime = movedMs > 0 && movedMs <= 2 * passedMs;
+  const [realElapsedMs, deviceElapsedMs] = [nowMs - sinceMs, timeMs - firstMs];
+  const followsRealTime = deviceElapsedMs > 0 && deviceElapsedMs <= 2 * realElapsedMs;
   state.lateRun = followsRealTime ? [sinceMs, firstMs, count + 1] : [nowMs, timeMs, 1];
-  return followsRealTime && count + 1 >= lateRunMin && passedMs >= lateRunMsMin;
+  return followsRealTime && count + 1 >= lateStreakMin && realElapsedMs >= lateStreakMsMin;
 }

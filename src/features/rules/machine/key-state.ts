@@ -1,4 +1,4 @@
-import { dataDepthMax, isData, toOwnData, isMap, isSet } from '../../../base/data.js';
+import { dataDepthMax, isData, toDataOfThisRealm, isMap, isSet } from '../../../base/data.js';
 import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
@@ -45,10 +45,10 @@ export type HeldEvent = readonly [
 /**
  * A streak of consecutive late events: the arrival time of the first one, its own timestamp, and the number of events.
  */
-export type LateRun = readonly [sinceMs: number, timeMs: number, count: number];
+export type LateStreak = readonly [sinceMs: number, timeMs: number, count: number];
 
 /** The position of a message among those of its device. An alarm compares positions to recognize a delayed message. */
-export type Reading = readonly [
+export type MessagePosition = readonly [
   /** Hash of the device, because devices of two products can share a key. */
   source: number,
   order: ReportOrder,
@@ -84,7 +84,7 @@ export class KeyState {
   /**
    * The position of the newest message that the alarm could evaluate. Older messages of the same device are dropped.
    */
-  reading: Reading | undefined = undefined;
+  reading: MessagePosition | undefined = undefined;
   /**
    * Key time since which `raise` has been true or, for an active alarm, since which its clear condition has been true.
    */
@@ -112,7 +112,7 @@ export class KeyState {
   /** Total size of the events in `held`. */
   heldBytes: number = 0;
   /** The current streak of late events, from which a device clock that was set back is detected. */
-  lateRun: LateRun | undefined = undefined;
+  lateRun: LateStreak | undefined = undefined;
   /** True if the alarm has evaluated an empty window since the last non-empty one. */
   isQuiet: boolean = false;
   /**
@@ -185,10 +185,12 @@ export const valueBytesMax = 16_384;
  */
 export function estimateStoredBytes(value: unknown): number {
   const depth = dataDepthMax / 2;
-  return isData(value, depth) || isData(toOwnData(value), depth) ? weighData(value, valueBytesMax) : Infinity;
+  return isData(value, depth) || isData(toDataOfThisRealm(value), depth)
+    ? estimateDataBytes(value, valueBytesMax)
+    : Infinity;
 }
 
-function weighData(value: unknown, leftBytes: number): number {
+function estimateDataBytes(value: unknown, leftBytes: number): number {
   if (typeof value === 'string') return value.length + 2;
   if (typeof value !== 'object' || value === null) return 8;
   if (ArrayBuffer.isView(value)) return value.byteLength;
@@ -197,7 +199,7 @@ function weighData(value: unknown, leftBytes: number): number {
   const isList = Array.isArray(value) || (Symbol.iterator in value && (isMap(value) || isSet(value)));
   if (!isList) for (const name of Object.keys(value)) bytes += name.length;
   for (const item of isList ? value : Object.values(value)) {
-    bytes += weighData(item, leftBytes - bytes);
+    bytes += estimateDataBytes(item, leftBytes - bytes);
     if (bytes > leftBytes) break;
   }
   return bytes;

@@ -8,7 +8,7 @@
  * `silent` alarm, which is raised when a device stops sending.
  */
 import type { Alarm } from '../api/rule-state.js';
-import { isOlderReading } from './device-clock.js';
+import { isOlderPosition } from './device-clock.js';
 import type { KeyState } from './key-state.js';
 import type { RulePlan } from './rule-plan.js';
 
@@ -32,7 +32,7 @@ export interface MergedState {
 export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedState | undefined {
   const partialRank = ({ isPartial }: StateSide): number => Number(isPartial && needsHistory(plan));
   const compareAge = ({ state: left }: StateSide, { state: right }: StateSide): number =>
-    compareReadings(left, right) || right.usedMs - left.usedMs;
+    comparePositions(left, right) || right.usedMs - left.usedMs;
   const ranked = sides.toSorted((left, right) => partialRank(left) - partialRank(right) || compareAge(left, right));
   const [state, ...others] = ranked.map((side) => side.state);
   if (state === undefined) return undefined;
@@ -51,8 +51,8 @@ export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedS
  * Compares the last device messages that two states have evaluated. Returns a positive number if that of `left` is
  * older, and 0 if they cannot be compared.
  */
-function compareReadings({ reading: left }: KeyState, { reading: right }: KeyState): number {
-  return Number(isOlderReading(left, right)) - Number(isOlderReading(right, left));
+function comparePositions({ reading: left }: KeyState, { reading: right }: KeyState): number {
+  return Number(isOlderPosition(left, right)) - Number(isOlderPosition(right, left));
 }
 
 /**
@@ -73,31 +73,34 @@ function hasAccumulatedData({ windows, held, hits, holdsMs }: KeyState): boolean
 
 /** Merges the alarm of `other` into `winner`, the winning state, after both sides of a partition changed a key. */
 export function mergeAlarms(winner: KeyState, other: KeyState): void {
-  const { alarm: ours } = winner;
-  const { alarm: theirs } = other;
+  const { alarm: winnerAlarm } = winner;
+  const { alarm: otherAlarm } = other;
   const isWinnerOlder = winner.usedMs < other.usedMs;
-  if (theirs === undefined) return;
-  if (ours?.id === theirs.id) {
-    winner.alarm = mergeSameAlarm(ours, theirs);
+  if (otherAlarm === undefined) return;
+  if (winnerAlarm?.id === otherAlarm.id) {
+    winner.alarm = mergeSameAlarm(winnerAlarm, otherAlarm);
     // Only one side knows that the alarm has cleared.
-    if (ours.active !== theirs.active) announceEnd(winner, winner.alarm);
+    if (winnerAlarm.active !== otherAlarm.active) queueEndAnnouncement(winner, winner.alarm);
     return;
   }
-  if (!theirs.active) {
-    if (isWinnerOlder && theirs.atMs > winner.usedMs) clearWinnerAlarm(winner);
+  if (!otherAlarm.active) {
+    if (isWinnerOlder && otherAlarm.atMs > winner.usedMs) clearWinnerAlarm(winner);
     return;
   }
-  const wasSeenLater = winner.heardMs !== undefined && winner.usedMs > other.usedMs;
+  const hasSilenceEnded = winner.heardMs !== undefined && winner.usedMs > other.usedMs;
   // The other side has an active alarm that the winner does not know. It is adopted, except in three cases:
   // - It is a `silent` alarm, and the winner has seen the device since.
   // - The winner has an active alarm of its own.
   // - The winner's last event is at least as recent, and its own alarm cleared after the other one was raised.
-  if (wasSeenLater || (ours !== undefined && (ours.active || (!isWinnerOlder && ours.atMs > theirs.raisedMs)))) {
-    announceEnd(winner, theirs);
+  if (
+    hasSilenceEnded ||
+    (winnerAlarm !== undefined && (winnerAlarm.active || (!isWinnerOlder && winnerAlarm.atMs > otherAlarm.raisedMs)))
+  ) {
+    queueEndAnnouncement(winner, otherAlarm);
     return;
   }
   Object.assign(winner, {
-    alarm: theirs,
+    alarm: otherAlarm,
     cause: other.cause,
     toldMs: other.toldMs,
     unseenMs: other.unseenMs,
@@ -114,10 +117,10 @@ function clearWinnerAlarm(state: KeyState): void {
   const { alarm } = state;
   if (alarm?.active !== true) return;
   state.alarm = { ...alarm, change: 'cleared', active: false };
-  announceEnd(state, alarm);
+  queueEndAnnouncement(state, alarm);
 }
 
-function announceEnd(state: KeyState, alarm: Alarm): void {
+function queueEndAnnouncement(state: KeyState, alarm: Alarm): void {
   state.ended = [...(state.ended ?? []), alarm];
 }
 

@@ -1,4 +1,4 @@
-import { advance, type Meter, undo } from '../../history/api/machine/meter.js';
+import { applyReading, type Meter, undoWrongReadings } from '../../history/api/machine/meter.js';
 import type { Aggregate } from './aggregates.js';
 import type { KeyState } from './key-state.js';
 
@@ -13,7 +13,7 @@ export function toIncreases(
   aggregates: readonly Aggregate[],
   state: KeyState,
   inputs: unknown[],
-  { timeMs, isBehind }: { readonly timeMs: number; readonly isBehind: boolean },
+  { timeMs, isBehind: isOutOfOrder }: { readonly timeMs: number; readonly isBehind: boolean },
 ): void {
   const { length } = inputs;
   for (let index = 0; index < length; index += 1) {
@@ -21,29 +21,29 @@ export function toIncreases(
     if (aggregates[index]?.kind !== 'delta' || typeof reading !== 'number') continue;
     // The array stores one `Meter` per aggregate, in five sections: first all `from` values, then all `step` values,
     // and so on. This layout is compatible with an earlier release, which knows only the first section.
-    const readings = (state.readings ??= []);
-    while (readings.length < 5 * length) readings.push(undefined);
-    const baseline = readings[index];
+    const meterStates = (state.readings ??= []);
+    while (meterStates.length < 5 * length) meterStates.push(undefined);
+    const baseline = meterStates[index];
     inputs[index] = 0;
-    readings[index] ??= reading;
-    if (baseline === undefined || isBehind) continue;
+    meterStates[index] ??= reading;
+    if (baseline === undefined || isOutOfOrder) continue;
     const meter: Meter = {
       from: baseline,
-      step: readings[length + index],
-      total: readings[2 * length + index],
-      before: readings[3 * length + index],
-      earlierStep: readings[4 * length + index],
+      step: meterStates[length + index],
+      total: meterStates[2 * length + index],
+      before: meterStates[3 * length + index],
+      earlierStep: meterStates[4 * length + index],
     };
-    // `undo` returns the usage that was counted for an earlier reading which this one proves wrong, or 0. `advance`
+    // `undoWrongReadings` returns the usage that was counted for an earlier reading which this one proves wrong, or 0. `applyReading`
     // then returns the increase for this reading. Both update `meter`.
-    const wrongUsage = undo(meter, reading);
+    const wrongUsage = undoWrongReadings(meter, reading);
     if (wrongUsage !== 0) subtractUsage(state, index, wrongUsage, timeMs);
-    inputs[index] = advance(meter, reading);
-    readings[index] = meter.from;
-    readings[length + index] = meter.step;
-    readings[2 * length + index] = meter.total;
-    readings[3 * length + index] = meter.before;
-    readings[4 * length + index] = meter.earlierStep;
+    inputs[index] = applyReading(meter, reading);
+    meterStates[index] = meter.from;
+    meterStates[length + index] = meter.step;
+    meterStates[2 * length + index] = meter.total;
+    meterStates[3 * length + index] = meter.before;
+    meterStates[4 * length + index] = meter.earlierStep;
   }
 }
 

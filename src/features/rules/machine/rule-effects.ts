@@ -22,10 +22,10 @@ export interface RuleEffects {
   /** Adds the values of `with` to the variables of a message. */
   join(message: RuleMessage, variables: Record<string, unknown>): void;
   /**
-   * Emits an output. Its actions MUST run only after the state of the key has been stored and confirmed. `isFired` is
+   * Emits an output. Its actions MUST run only after the state of the key has been stored and confirmed. `isFromTimerOrUser` is
    * false for the direct result of an event.
    */
-  output(key: string, output: KeyOutput, isFired: boolean): void;
+  output(key: string, output: KeyOutput, isFromTimerOrUser: boolean): void;
   /** Reports a failed expression whose error cannot be thrown to the sender of an event. */
   failed(error: unknown, message: RuleMessage): void;
   /**
@@ -37,19 +37,19 @@ export interface RuleEffects {
    */
   count(event: 'matched' | 'future' | 'truncated' | 'unknown'): void;
   /** Called instead of `count('unknown')` when the name of the missing field is known. */
-  readonly lacked?: ((field: string) => void) | undefined;
+  readonly onMissingField?: ((field: string) => void) | undefined;
   /**
    * Called when the conditions cannot be evaluated for an event that is missing a field, even with the alarm option
    * `ifMissing: evaluate`. That option evaluates such events where possible, instead of ignoring them.
    */
-  readonly unjudged?: (() => void) | undefined;
+  readonly onUnknownResult?: (() => void) | undefined;
   /**
    * Called when an alarm has ignored an event because of a missing field, although the event would have counted with
    * `ifMissing: evaluate`. It is not called if the rule sets `ifMissing`, because its author has then made a choice.
    */
-  readonly ignored?: ((event: RuleMessage) => void) | undefined;
+  readonly onIgnoredEvent?: ((event: RuleMessage) => void) | undefined;
   /** Called when an alarm has evaluated an event, or a window has accepted one. */
-  readonly worked?: ((event: RuleMessage) => void) | undefined;
+  readonly onEvaluated?: ((event: RuleMessage) => void) | undefined;
   /** Called when the device clock of a key was reset and shows `timeMs`. Its event is treated as happening now. */
   onClockReset(key: string, timeMs: number): void;
   /**

@@ -4,13 +4,20 @@ import type { Alarm, AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-
 import type { RuleMessage } from '../api.js';
 import { readInputs, windowToResults } from './aggregates.js';
 import { AlarmMachine, alarmTimers, findEventTenant } from './alarm-machine.js';
-import { findReading, isOlderReading, isClockReset, limitArrival, newestMs, recordLateEvent } from './device-clock.js';
+import {
+  findPosition,
+  isOlderPosition,
+  isClockReset,
+  limitArrival,
+  newestMs,
+  recordLateEvent,
+} from './device-clock.js';
 import { hold, oldestHeldMs, previewWindows, takeHeld } from './held-events.js';
 import {
   type HeldEvent,
   KeyState,
   type OpenWindow,
-  type Reading,
+  type MessagePosition,
   toStoredMessage,
   valueBytesMax,
   estimateStoredBytes,
@@ -67,7 +74,7 @@ export class RuleMachine {
     if (timeMs === undefined) return 'late';
     if (window !== undefined) {
       const outcome = this.#addOrBufferEvent(state, window, event, timeMs);
-      if (outcome !== 'filtered') this.#effects.worked?.(event);
+      if (outcome !== 'filtered') this.#effects.onEvaluated?.(event);
       return outcome;
     }
     if (this.#alarm !== undefined) return this.#evaluateAlarm(this.#alarm, state, event, timeMs);
@@ -82,7 +89,7 @@ export class RuleMachine {
       // ended.
       if (state.ended !== undefined && this.#alarm !== undefined) {
         for (const output of this.#alarm.announceEnded(state, nowMs)) this.#emitFired(state, output);
-      } else if (nextAt !== undefined) this.#fireAt(state, dueMs, nowMs);
+      } else if (nextAt !== undefined) this.#fireSchedule(state, dueMs, nowMs);
       else if (window !== undefined && this.#windowDueMs(state) === dueMs) this.#fireWindowTimer(state, window, dueMs);
       else this.#emitFired(state, this.#alarm?.fire(state, dueMs, nowMs));
     }
@@ -155,7 +162,9 @@ export class RuleMachine {
     const { previous, eventMs, usedMs: nowMs } = state;
     let isMissingProperty = false;
     try {
-      if (this.#passes(state, event, timeMs)) return this.#emit(state, this.#select(state, event, nowMs), 'throttled');
+      if (this.#prepareAndFilter(state, event, timeMs)) {
+        return this.#emit(state, this.#select(state, event, nowMs), 'throttled');
+      }
       isMissingProperty = this.#needsOrder && this.plan.isMissingProperty(event, undefined);
       return 'filtered';
     } catch (error) {
@@ -168,15 +177,17 @@ export class RuleMachine {
 
   #evaluateAlarm(alarm: AlarmMachine, state: KeyState, event: RuleEvent, timeMs: number): RuleOutcome {
     const { previous, eventMs, usedMs: nowMs } = state;
-    const reading = this.plan.ordersReadings ? findReading(event, nowMs) : undefined;
-    if (reading !== undefined && this.#isOlder(state, reading)) return 'late';
-    const result = this.#passes(state, event, timeMs) ? alarm.evaluate(state, event, timeMs, nowMs) : 'filtered';
+    const position = this.plan.ordersReadings ? findPosition(event, nowMs) : undefined;
+    if (position !== undefined && this.#isOlder(state, position)) return 'late';
+    const result = this.#prepareAndFilter(state, event, timeMs)
+      ? alarm.evaluate(state, event, timeMs, nowMs)
+      : 'filtered';
     if (typeof result !== 'string') {
-      if (reading !== undefined) {
-        state.reading = reading;
+      if (position !== undefined) {
+        state.reading = position;
         state.lateRun = undefined;
       }
-      this.#effects.worked?.(event);
+      this.#effects.onEvaluated?.(event);
       return this.#emit(state, result, 'held');
     }
     // Restore `previous`, so that the next report with the field is compared with the last one that had it.
@@ -186,9 +197,9 @@ export class RuleMachine {
       state.eventMs = eventMs;
     }
     if (result === 'filtered') return result;
-    this.#reportUnknown(event, alarm.wouldCount(state, event));
+    this.#reportUnknown(event, alarm.wouldAffectAlarm(state, event));
     if (missing === undefined) this.#effects.count('unknown');
-    else this.#effects.lacked?.(missing);
+    else this.#effects.onMissingField?.(missing);
     return 'held';
   }
 
@@ -197,8 +208,8 @@ export class RuleMachine {
    * effect under the alarm option `ifMissing: evaluate`, and is `undefined` if it could not be evaluated then either.
    */
   #reportUnknown(event: RuleEvent, wouldCount: boolean | undefined): void {
-    if (wouldCount === undefined) this.#effects.unjudged?.();
-    else if (wouldCount && this.plan.alarm?.ifMissing === undefined) this.#effects.ignored?.(event);
+    if (wouldCount === undefined) this.#effects.onUnknownResult?.();
+    else if (wouldCount && this.plan.alarm?.ifMissing === undefined) this.#effects.onIgnoredEvent?.(event);
   }
 
   /**
@@ -208,17 +219,17 @@ export class RuleMachine {
    * Index 1 of a position is the order of the message. In that tuple, index 1 is the sequence number from the gateway
    * (0 if the message passed none), 2 is the arrival time, and 3 is the device's own timestamp.
    */
-  #isOlder(state: KeyState, reading: Reading): boolean {
-    if (!isOlderReading(reading, state.reading)) return false;
+  #isOlder(state: KeyState, position: MessagePosition): boolean {
+    if (!isOlderPosition(position, state.reading)) return false;
     const { usedMs: nowMs, reading: last } = state;
     // The last message seems to have arrived in the future, so the clock of the node that received it was ahead.
     // Compare again without that arrival time.
     const wasAhead = last !== undefined && last[1][2] > nowMs + skewMsMax;
-    if (wasAhead && !isOlderReading(reading, limitArrival(last, 0))) return false;
+    if (wasAhead && !isOlderPosition(position, limitArrival(last, 0))) return false;
     // The last message passed no gateway, which would have checked its timestamp, and that timestamp is in the future.
     // Accept the new message, or all messages would be dropped until that time.
     if (last?.[1][1] === 0 && (last[1][3] ?? 0) > nowMs + skewMsMax) return false;
-    const timeMs = reading[1][3] ?? reading[1][2];
+    const timeMs = position[1][3] ?? position[1][2];
     if (!isClockReset(state, timeMs) && !recordLateEvent(state, timeMs, nowMs)) return true;
     this.#effects.onClockReset(state.key, timeMs);
     state.reading = state.lateRun = undefined;
@@ -262,7 +273,7 @@ export class RuleMachine {
   }
 
   /** Sets the variables of an event and evaluates `where`. The event becomes `previous` even if it does not pass. */
-  #passes(state: KeyState, event: RuleEvent, timeMs: number): boolean {
+  #prepareAndFilter(state: KeyState, event: RuleEvent, timeMs: number): boolean {
     const { keeps, time, window } = this.plan;
     const { key, previous = null, eventMs = timeMs } = state;
     const published = keeps.published ? (state.alarm ?? state.published ?? null) : null;
@@ -302,7 +313,7 @@ export class RuleMachine {
       (this.#needsOrder && estimateStoredBytes(event.value) > valueBytesMax)
     ) {
       this.#releaseBuffered(state, plan, timeMs, nowMs);
-      if (!this.#passes(state, event, timeMs)) return 'filtered';
+      if (!this.#prepareAndFilter(state, event, timeMs)) return 'filtered';
       const isWindowFull = this.#addToWindows(
         state,
         plan,
@@ -314,7 +325,7 @@ export class RuleMachine {
     // If expressions depend on the previous event, they can run only in the final order, so the whole event is
     // buffered. Otherwise they run now, and usually only the inputs of the aggregates are buffered.
     if (this.#needsOrder) hold(state, timeMs, undefined, event);
-    else if (!this.#passes(state, event, timeMs)) return 'filtered';
+    else if (!this.#prepareAndFilter(state, event, timeMs)) return 'filtered';
     else {
       hold(
         state,
@@ -329,15 +340,15 @@ export class RuleMachine {
 
   /** Releases the buffered events up to the key time `untilMs` to their windows. */
   #releaseBuffered(state: KeyState, plan: WindowPlan, untilMs: number, nowMs: number): void {
-    for (let held = takeHeld(state, untilMs); held !== undefined; held = takeHeld(state, untilMs)) {
-      const [timeMs, , inputs, storedEvent] = held;
+    for (let buffered = takeHeld(state, untilMs); buffered !== undefined; buffered = takeHeld(state, untilMs)) {
+      const [timeMs, , inputs, storedEvent] = buffered;
       try {
         if (inputs === undefined && storedEvent !== undefined) {
           const event = { ...storedEvent, variables: undefined };
-          if (!this.#passes(state, event, timeMs)) continue;
-          held = [timeMs, 0, readInputs(plan.aggregates, event), event];
+          if (!this.#prepareAndFilter(state, event, timeMs)) continue;
+          buffered = [timeMs, 0, readInputs(plan.aggregates, event), event];
         }
-        if (this.#addToWindows(state, plan, held, nowMs)) this.#fireWindow(state, plan, nowMs);
+        if (this.#addToWindows(state, plan, buffered, nowMs)) this.#fireWindow(state, plan, nowMs);
       } catch (error) {
         this.#effects.failed(error, storedEvent ?? keyToMessage(this.plan, state.key));
       }
@@ -348,8 +359,8 @@ export class RuleMachine {
    * Adds an event, given as `[timeMs, bytes, inputs, message]`, to its windows. Returns true if the oldest window has
    * now reached `count`, and the caller must close it.
    */
-  #addToWindows(state: KeyState, plan: WindowPlan, held: HeldEvent, nowMs: number): boolean {
-    const { 0: timeMs, 2: inputs = [], 3: event } = held;
+  #addToWindows(state: KeyState, plan: WindowPlan, buffered: HeldEvent, nowMs: number): boolean {
+    const { 0: timeMs, 2: inputs = [], 3: event } = buffered;
     if (!addToWindows(plan, state, timeMs, inputs)) this.#effects.count('truncated');
     const isNewest = state.event === undefined || state.skewMs === undefined || timeMs === state.eventMs;
     if (event !== undefined && isNewest && this.#mustStoreEvent(event)) state.event = toStoredMessage(event);
@@ -368,19 +379,19 @@ export class RuleMachine {
 
   #windowDueMs(state: KeyState): number {
     const { window, lateMs } = this.plan;
-    return window === undefined ? Infinity : this.#nextStepMs(state, window) + lateMs - (state.skewMs ?? 0);
+    return window === undefined ? Infinity : this.#nextWindowActivityMs(state, window) + lateMs - (state.skewMs ?? 0);
   }
 
   /** Returns the key time at which the next window closes or the next buffered event is due. */
-  #nextStepMs(state: KeyState, plan: WindowPlan): number {
-    let heldMs = oldestHeldMs(state);
+  #nextWindowActivityMs(state: KeyState, plan: WindowPlan): number {
+    let oldestBufferedMs = oldestHeldMs(state);
     // In a calendar-aligned window, a buffered event has no effect before the window closes, so it needs no timer of
     // its own.
-    if (heldMs < Infinity && plan.calendar !== undefined && !this.#needsOrder) {
-      heldMs = plan.calendar.spansAt(heldMs)[0]?.endMs ?? heldMs;
+    if (oldestBufferedMs < Infinity && plan.calendar !== undefined && !this.#needsOrder) {
+      oldestBufferedMs = plan.calendar.spansAt(oldestBufferedMs)[0]?.endMs ?? oldestBufferedMs;
     }
-    const emptyMs = this.#alarm?.awaitsWindow(state) === true ? findEmptyEnd(plan, state) : Infinity;
-    return Math.min(heldMs, state.windows[0]?.endMs ?? Infinity, emptyMs);
+    const emptyMs = this.#alarm?.needsEmptyWindow(state) === true ? findEmptyEnd(plan, state) : Infinity;
+    return Math.min(oldestBufferedMs, state.windows[0]?.endMs ?? Infinity, emptyMs);
   }
 
   /**
@@ -388,13 +399,13 @@ export class RuleMachine {
    * window. A window excludes its end, so it closes before an event with exactly that time is released.
    */
   #fireWindowTimer(state: KeyState, plan: WindowPlan, nowMs: number): void {
-    const stepMs = this.#nextStepMs(state, plan);
-    const heldMs = oldestHeldMs(state);
-    if (heldMs < stepMs) this.#releaseBuffered(state, plan, stepMs - 1, nowMs);
-    else if (state.windows[0]?.endMs === stepMs) this.#fireWindow(state, plan, nowMs);
-    else if (heldMs === stepMs) this.#releaseBuffered(state, plan, stepMs, nowMs);
+    const activityMs = this.#nextWindowActivityMs(state, plan);
+    const oldestBufferedMs = oldestHeldMs(state);
+    if (oldestBufferedMs < activityMs) this.#releaseBuffered(state, plan, activityMs - 1, nowMs);
+    else if (state.windows[0]?.endMs === activityMs) this.#fireWindow(state, plan, nowMs);
+    else if (oldestBufferedMs === activityMs) this.#releaseBuffered(state, plan, activityMs, nowMs);
     else {
-      const empty = createWindow(plan, state.closedMs ?? stepMs, stepMs);
+      const empty = createWindow(plan, state.closedMs ?? activityMs, activityMs);
       this.#emitFired(
         state,
         this.#alarm?.evaluateEmpty(state, windowToResults(plan.aggregates, empty), withBounds({}, empty), nowMs),
@@ -428,12 +439,12 @@ export class RuleMachine {
     return this.#select(state, message, nowMs, plan.calendar === undefined ? undefined : window.endMs);
   }
 
-  #fireAt(state: KeyState, dueMs: number, nowMs: number): void {
+  #fireSchedule(state: KeyState, dueMs: number, nowMs: number): void {
     state.closedMs = nowMs - dueMs > catchUpMs ? nowMs : dueMs;
     state.usedMs = nowMs;
     const event = { ...keyToMessage(this.plan, state.key), value: { timeMs: dueMs } };
     try {
-      if (this.#passes(state, event, dueMs)) this.#emitFired(state, this.#select(state, event, dueMs, dueMs));
+      if (this.#prepareAndFilter(state, event, dueMs)) this.#emitFired(state, this.#select(state, event, dueMs, dueMs));
     } catch (error) {
       this.#effects.failed(error, event);
     }

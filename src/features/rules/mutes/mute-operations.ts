@@ -27,7 +27,7 @@ const note = flag('--note <TEXT>', 'reason, shown in the list of mutes');
 /**
  * The CLI and HTTP operations on mutes, which silence alarms during maintenance windows. In each declaration, `right`
  * is the required permission, `wire` the service method, and `tenants` translates the names for a tenant's call.
- * `answer` handles an HTTP request, and `relay` calls the service method for a command that uses a login.
+ * `handleHttp` handles an HTTP request, and `relay` calls the service method for a command that uses a login.
  */
 export const muteOperations = [
   defineOperation({
@@ -45,7 +45,7 @@ export const muteOperations = [
       input: (request, tenant) => ({ ...request, ...mapTarget(request, (name) => readName(tenant, name)), tenant }),
       output: toTenantMute,
     },
-    answer: muteInScope,
+    handleHttp: muteInScope,
     relay: muteInScope,
     http: 'POST /api/alarms/mute',
     audit: ['rule', 'device', 'product', 'label'],
@@ -75,7 +75,7 @@ export const muteOperations = [
     input: fields({ id: required('the id of the mute') }),
     wire: unmuteWire,
     tenants: { input: (request, tenant) => ({ ...request, tenant }), output: toTenantMute },
-    answer: unmuteInScope,
+    handleHttp: unmuteInScope,
     relay: unmuteInScope,
     http: 'POST /api/alarms/unmute',
     audit: ['id'],
@@ -88,7 +88,7 @@ export const muteOperations = [
       input: (_given, tenant) => ({ tenant }),
       output: (mutes, tenant) => mutes.flatMap((mute) => toTenantMute(mute, tenant) ?? []),
     },
-    answer: (_input, request) => listInScope(request),
+    handleHttp: (_input, request) => listInScope(request),
     relay: (_input, request) => listInScope(request),
     http: 'GET /api/alarms/mutes',
     right: ['view', 'alarms'],

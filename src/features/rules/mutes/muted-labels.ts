@@ -4,7 +4,7 @@ import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
 import { readField } from '../../../base/errors.js';
 import { findTenant } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
-import { eachSelected, findStateName } from '../../devices/api/device-attributes.js';
+import { eachPageOfDevices, findStateName } from '../../devices/api/device-attributes.js';
 
 /** Maximum number of selectors per directory query. The directory compares each record with each selector. */
 const selectorsPerList = 16;
@@ -98,7 +98,7 @@ export class MutedLabels {
     const labels = this.#labels;
     const unlistedDevices = new Set(this.#devices.keys());
     for (let at = 0; at < labels.length; at += selectorsPerList) {
-      for await (const page of eachSelected(this.#node, labels.slice(at, at + selectorsPerList), 1000)) {
+      for await (const page of eachPageOfDevices(this.#node, labels.slice(at, at + selectorsPerList), 1000)) {
         // A later scan has replaced this one, or tracking has stopped.
         if (this.#updatedDuringScan !== updatedDevices) return;
         for (const { device, labels: deviceLabels = {} } of page) {

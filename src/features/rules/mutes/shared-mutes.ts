@@ -7,7 +7,7 @@ import { byMethod, findMissingCapability } from '../../../host/capabilities.js';
 import { GossipedMap } from '../../../host/gossiped-map.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
-import { eachSelected } from '../../devices/api/device-attributes.js';
+import { eachPageOfDevices } from '../../devices/api/device-attributes.js';
 import type { Mute, MuteChange } from '../api/rule-state.js';
 import { peersContract } from '../cluster/peers-contract.js';
 import { findStringField } from '../state/alarm-requests.js';
@@ -153,7 +153,7 @@ export class SharedMutes {
   }
 
   async #checkLabel(label: string): Promise<void> {
-    for await (const page of eachSelected(this.#node, [label], 1)) if (page.length > 0) return;
+    for await (const page of eachPageOfDevices(this.#node, [label], 1)) if (page.length > 0) return;
     const why = `no device has the label ${toOwnName(label)}; the letter case counts`;
     throw new ClusterError('not-found', why, { ran: false });
   }

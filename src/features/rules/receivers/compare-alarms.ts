@@ -23,7 +23,7 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
   if (localQueue === undefined) return;
   // The argument `''` selects the alarm changes, as opposed to the messages of `notify` steps. Each alarm that the
   // cluster lists is removed from this snapshot, so the active ones that remain may have cleared.
-  const unlisted = new Map(localQueue.list('').map((message) => [message.place, message]));
+  const unlistedChanges = new Map(localQueue.list('').map((message) => [message.place, message]));
   const { list } = activeAlarms(node);
   // The rule names of a tenant share a prefix, so they are contiguous in the list.
   const startCursor = tenant === undefined ? '' : toClusterName(tenant, '');
@@ -31,14 +31,14 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
   for await (const { alarms, partial } of eachPage((after) => list({ after: after || startCursor, limit: pageMax }))) {
     const missed = alarms.flatMap((alarm) => {
       if (findTenant(alarm.rule) !== tenant) return [];
-      const [queuedBefore, queued] = [unlisted.get(placeOf(alarm)), localQueue.find(placeOf(alarm), '')];
-      unlisted.delete(placeOf(alarm));
+      const [queuedAtStart, queued] = [unlistedChanges.get(placeOf(alarm)), localQueue.find(placeOf(alarm), '')];
+      unlistedChanges.delete(placeOf(alarm));
       if (alarm.muted !== undefined) return [];
       if (queued === undefined || queued.atMs < alarm.atMs) return toQueuedAlarm(alarm);
       // The queue says cleared, but the list says active. If the queue already had that change before the list was
       // fetched, the list is more recent, whatever the timestamps say. The alarm is then queued with a later timestamp,
       // so that it wins.
-      const isWronglyCleared = !partial && queued === queuedBefore && queued.alarm?.active === false;
+      const isWronglyCleared = !partial && queued === queuedAtStart && queued.alarm?.active === false;
       return isWronglyCleared ? toQueuedAlarm({ ...alarm, atMs: queued.atMs + 1 }) : [];
     });
     if (missed.length > 0) await queue.announce(missed);
@@ -47,7 +47,7 @@ export async function compareAlarms(node: HostNode, queue: StoredQueue, tenant: 
   }
   // A list is `partial` while a node is unreachable. A missing alarm then does not prove that it has cleared.
   if (!isComplete) return;
-  const clearCandidates = [...unlisted.values()].flatMap(({ alarm, atMs }) =>
+  const clearCandidates = [...unlistedChanges.values()].flatMap(({ alarm, atMs }) =>
     alarm?.active === true ? toCleared(alarm, atMs) : [],
   );
   for (const rule of new Set(clearCandidates.map((alarm) => alarm.rule))) {

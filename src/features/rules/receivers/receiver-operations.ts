@@ -28,7 +28,7 @@ const testTimeoutMs = 30_000;
 /**
  * The CLI and HTTP operations on receivers, the resources that send alarms to a mailbox, a webhook or a chat. In each
  * declaration, `right` is the required permission, `wire` the service method, and `tenants` translates the names for a
- * tenant's call. `answer` handles an HTTP request, and `relay` calls the service method for a command that uses a
+ * tenant's call. `handleHttp` handles an HTTP request, and `relay` calls the service method for a command that uses a
  * login.
  */
 export const receiverOperations = [
@@ -42,7 +42,7 @@ export const receiverOperations = [
       output: (all, tenant) => all.flatMap((info) => toTenantLocal(info, tenant) ?? []),
     },
     http: 'GET /api/alarms/receivers',
-    answer: (_input, { node, invoke }) => (nodesOf(node.rpc, service).length > 0 ? invoke(list, {}) : []),
+    handleHttp: (_input, { node, invoke }) => (nodesOf(node.rpc, service).length > 0 ? invoke(list, {}) : []),
     relay: (_input, request) => request.call({}),
     commands: ['receiver ls'],
   }),
@@ -63,7 +63,7 @@ export const receiverOperations = [
     tenants: { input: ({ name }, tenant) => ({ name: readName(tenant, name) }), output: toTenantLocal },
     http: 'POST /api/alarms/receivers/test',
     audit: ['name'],
-    answer: (input, { invoke }) => invoke(test, input, { timeoutMs: testTimeoutMs }),
+    handleHttp: (input, { invoke }) => invoke(test, input, { timeoutMs: testTimeoutMs }),
     relay: (input, request) => request.call(input),
     commands: ['receiver test'],
   }),

@@ -42,7 +42,7 @@ export class RuleMessages implements StepMessages {
   readonly #deps: RuleRunnerDeps;
   readonly #monitor: RuleMonitor;
   /** The `notify` steps of the running version. They resend the queued messages. */
-  #steps: NotifySteps | undefined;
+  #notifySteps: NotifySteps | undefined;
   /** The rule's own queue. It exists only while the rule has a `notify` step. */
   #queue: StoredQueue | undefined;
   #droppedCount = 0;
@@ -53,7 +53,7 @@ export class RuleMessages implements StepMessages {
 
   /** Opens the queue before a version of the rule with a `notify` step starts. */
   async open(steps: NotifySteps): Promise<void> {
-    this.#steps ??= steps;
+    this.#notifySteps ??= steps;
     const { clock, logger, host } = this.#deps;
     if (this.#queue !== undefined || host === undefined) return;
     this.#queue = new StoredQueue({
@@ -63,16 +63,16 @@ export class RuleMessages implements StepMessages {
       clock,
       logger,
       codec: host.codec,
-      concerns: host.concerns,
+      concerns: host.health,
       isSuspended: () => host.queues?.isSuspended(this.#tenant) === true,
-      expired: (count) => this.#reportDropped(count, 'they could not be sent in time'),
+      onMessagesDropped: (count) => this.#reportDropped(count, 'they could not be sent in time'),
       send: (batch) => this.#resend(batch),
     });
   }
 
   /** Switches to the version that is now running. If it has no `notify` step, the queued messages are dropped. */
   async use(steps: NotifySteps): Promise<void> {
-    this.#steps = steps;
+    this.#notifySteps = steps;
     if (steps.senders.size > 0 || this.#queue === undefined) return this.#queue?.retryNow();
     // Every node with the rule gets here, and any of them may be the first to delete the queue. Each one therefore
     // fetches the number of waiting messages first, to report it. If that fails, the node that owns the queue still
@@ -180,7 +180,7 @@ export class RuleMessages implements StepMessages {
     this.#monitor.outputFailed(new ClusterError('unavailable', `messages of notify were given up (${count}): ${why}`));
     this.#droppedCount += count;
     if (this.#tenant !== undefined) return;
-    this.#deps.host?.concerns?.raise({
+    this.#deps.host?.health?.raise({
       check: 'receiver',
       kind: 'lost',
       subject: `messages of rule ${this.#rule}`,
@@ -229,7 +229,7 @@ export class RuleMessages implements StepMessages {
       return { kind: 'refused', error };
     };
     // `marks` are fingerprints that identify the step even if a new version of the rule has moved it.
-    const send = this.#steps?.find(marks)?.send;
+    const send = this.#notifySteps?.find(marks)?.send;
     if (send === undefined) return refuse(`the rule no longer has the step ${step}`);
     try {
       const newest = must(event, 'the event of a message that waits');
@@ -274,7 +274,7 @@ function toStored({ context, event }: StepMessage) {
   const { step = '', services } = context;
   const { topic, value, headers, source, captures, facts, output, id = services?.createId() ?? '' } = event;
   const steps = must(NotifySteps.of(context), 'the steps of a rule that runs');
-  const { target, needs } = must(steps.senders.get(step), 'the step of a message');
+  const { target, needsVariable: needs } = must(steps.senders.get(step), 'the step of a message');
   const variables = Object.fromEntries(Object.entries(event.variables ?? {}).filter(([name]) => needs(name)));
   return {
     event: { topic, value, headers, source, captures, variables, facts, output, id },

@@ -71,8 +71,8 @@ export class RunningReceiver {
       concerns: healthOf(host),
       send: (batch, cancel) => this.#sendBatch(batch, cancel),
       // How many chat-sized batches of `notify` texts fit into one message of this receiver.
-      textShares: () => bytesMaxOf(this.settings.type) / chatBytesMax,
-      expired: (count) => logger.warn(droppedLogLine, { receiver: parts.name, count }),
+      findStepSharesMax: () => bytesMaxOf(this.settings.type) / chatBytesMax,
+      onMessagesDropped: (count) => logger.warn(droppedLogLine, { receiver: parts.name, count }),
       routing: {
         matches: (alarm) => this.#matchesRoutes(alarm),
         waitMs: () => this.waitMs(),

@@ -50,12 +50,12 @@ export interface StoredQueueDeps {
    * Called when messages were dropped. Either they had expired, or a mail server had temporarily rejected some of their
    * addresses and the queue had no room for the retry.
    */
-  expired(count: number): void;
+  onMessagesDropped(count: number): void;
   /**
    * Returns the limit on the sum of `share` in a batch of `notify` messages. The `share` of such a message is its
    * length as a fraction of one chat message, so a receiver that takes longer texts, such as mail, has a limit above 1.
    */
-  textShares?(): number;
+  findStepSharesMax?(): number;
   /** Makes one attempt to send a batch. Never rejects. */
   send(batch: Batch, cancel: CancelToken): Promise<SendResult>;
   /**
@@ -401,7 +401,7 @@ export class StoredQueue {
     if (this.own === undefined || this.#deps.isSuspended()) return this.#scheduleScan(standbyMs);
     if (clock.now() < this.#pausedUntilMs) return this.#timer.set(this.#pausedUntilMs);
     const machine = this.#getMachine();
-    const { batches, nextMs } = machine.takeDue(clock.now(), this.#deps.textShares?.());
+    const { batches, nextMs } = machine.takeDue(clock.now(), this.#deps.findStepSharesMax?.());
     this.#timer.set(nextMs);
     this.#writeOutcomes();
     for (const batch of batches) void this.#send(machine, batch);
@@ -418,7 +418,7 @@ export class StoredQueue {
     // Expiry uses a conservative time, so that a clock that is ahead does not drop messages early.
     const wallMs = Math.floor(result.kind === 'sent' ? clock.wallMs() : cautiousMs(clock));
     const { expired, outdated } = machine.finish(batch, this.#limitDeferred(batch, result), clock.now(), wallMs);
-    if (expired > 0) this.#deps.expired(expired);
+    if (expired > 0) this.#deps.onMessagesDropped(expired);
     if (outdated > 0) logger.warn(droppedLogLine, { [kind]: name, count: outdated });
     const sendError = this.findSendError();
     if (!wasFailing && sendError !== undefined) {
@@ -438,7 +438,7 @@ export class StoredQueue {
   #limitDeferred({ messages }: Batch, result: SendResult): SendResult {
     if (result.kind !== 'sent' || result.deferred === undefined) return result;
     if ((this.#tenantUsage?.bytes ?? this.#bytes) < queueBytesMax / 2) return result;
-    this.#deps.expired(messages.length);
+    this.#deps.onMessagesDropped(messages.length);
     return { ...result, deferred: undefined };
   }
 

@@ -22,7 +22,7 @@ export interface KeyQueueDeps {
 }
 
 interface Entry {
-  readonly taken: ForwardedEvent;
+  readonly forwarded: ForwardedEvent;
   /** True if a flush has already run this entry out of order. */
   hasRun: boolean;
 }
@@ -53,7 +53,7 @@ export class KeyQueue {
     this.#queue = new OperatorQueue({
       ...deps,
       isBlocked: () => false,
-      run: ({ taken, hasRun }) => {
+      run: ({ forwarded: taken, hasRun }) => {
         if (!hasRun) this.#runNext(taken.key);
         deps.onOldestChanged();
       },
@@ -68,7 +68,7 @@ export class KeyQueue {
 
   /** Arrival time of the oldest queued event, or `Infinity` if there is none. Later timers must wait for that event. */
   get oldestMs(): number {
-    return this.#queue.first?.taken.takenMs ?? Infinity;
+    return this.#queue.first?.forwarded.takenMs ?? Infinity;
   }
 
   has(key: string): boolean {
@@ -87,7 +87,7 @@ export class KeyQueue {
   }
 
   add(forwarded: ForwardedEvent, bytes: number): void {
-    const entry = { taken: forwarded, hasRun: false };
+    const entry = { forwarded: forwarded, hasRun: false };
     if (!this.#queue.add(entry, bytes)) return;
     const entries = this.#byKey.get(forwarded.key) ?? new BoundedQueue<Entry>(2 ** 30);
     this.#byKey.set(forwarded.key, entries);
@@ -121,6 +121,6 @@ export class KeyQueue {
     if (entries?.size === 0) this.#byKey.delete(key);
     if (entry === undefined) return;
     entry.hasRun = true;
-    this.#deps.run(entry.taken, slot);
+    this.#deps.run(entry.forwarded, slot);
   }
 }

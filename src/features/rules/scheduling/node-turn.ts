@@ -84,12 +84,12 @@ export class NodeTurn {
   }
 
   /** Calls `read` in later turns until it is done, to load keys and latest values. Idempotent until then. */
-  load(read: ReadRecords): void {
+  scheduleLoad(read: ReadRecords): void {
     this.#readLater(this.#loadBytes, read);
   }
 
   /**
-   * Like `load`, for timers and outputs, but the first call is synchronous. That call may be for 0 bytes, because some
+   * Like `scheduleLoad`, for timers and outputs, but the first call is synchronous. That call may be for 0 bytes, because some
    * of their work needs no record.
    */
   readDue(read: ReadRecords): void {

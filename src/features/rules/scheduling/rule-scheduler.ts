@@ -7,7 +7,7 @@ import type { CancelToken } from '../../../base/cancel.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError } from '../../../base/errors.js';
 import { endTurnWith, type Sliced } from '../../../base/time/slices.js';
-import type { KnownResults, UnfinishedEvaluation, WorkMeter } from '../../../expression/work-meter.js';
+import type { FinishedResults, UnfinishedEvaluation, WorkMeter } from '../../../expression/work-meter.js';
 import { NodeTurn, turnSteps } from './node-turn.js';
 import { packResult } from './pack-result.js';
 
@@ -124,7 +124,7 @@ export class RuleScheduler {
    */
   open(): void {
     this.beginEvent();
-    this.meter.open();
+    this.meter.openShared();
   }
 
   close(): void {
@@ -136,7 +136,7 @@ export class RuleScheduler {
     meter: WorkMeter,
     work: Repeatable<First, Second, Result>,
   ): (first: First, second: Second) => Result | Promise<Result> {
-    const attempt = (first: First, second: Second, cachedResults?: KnownResults): Attempt<Result> => {
+    const attempt = (first: First, second: Second, cachedResults?: FinishedResults): Attempt<Result> => {
       const steps = this.#eventStepsLeft + this.turn.stepsLeft - work.steps;
       if (steps < 0) return new Paused(undefined);
       meter.openRepeatable(steps, cachedResults);
@@ -164,7 +164,7 @@ export class RuleScheduler {
 
   /** Meters a custom step, whose expressions cannot pause. Use it inside `makePausable`. */
   runOnce<Result>(meter: WorkMeter, run: () => Result): Result {
-    meter.open();
+    meter.openShared();
     try {
       return run();
     } finally {
@@ -180,7 +180,7 @@ export class RuleScheduler {
     this.#eventStepsLeft = 0;
   }
 
-  #resume<Result>(paused: Paused, attempt: (known: KnownResults) => Attempt<Result>): Promise<Result> {
+  #resume<Result>(paused: Paused, attempt: (known: FinishedResults) => Attempt<Result>): Promise<Result> {
     const { clock, cancel, resumed } = this.#deps;
     if (cancel.cancelled) return Promise.reject(toStopped());
     this.#pausedCount += 1;
@@ -203,7 +203,7 @@ export class RuleScheduler {
 
   *#repeatUntilDone<Result>(
     paused: Paused,
-    attempt: (known: KnownResults) => Attempt<Result>,
+    attempt: (known: FinishedResults) => Attempt<Result>,
     {
       resolve,
       reject,

@@ -9,8 +9,8 @@ type Output = Parameters<RuleNode['handle']>[1];
  * Fixed CPU costs of an action and of a condition, in addition to those of their expressions. Without them, nested
  * `forEach` loops over actions that have no expressions would never use up the budget, and so never pause.
  */
-const actionSteps = 200;
-const conditionSteps = 50;
+const actionCost = 200;
+const conditionCost = 50;
 
 /**
  * Returns a copy of a rule's flow, its tree of actions and conditions, in which each of them can pause until a later
@@ -20,7 +20,7 @@ const conditionSteps = 50;
  */
 export function sliceFlow(flow: FlowPlan, scheduler: RuleScheduler, meter: WorkMeter): FlowPlan {
   const sliceValue = <Value>(run: (message: RuleMessage) => Value | Promise<Value>) => {
-    const sliced = scheduler.makePausable<RuleMessage, undefined, Value>(meter, { steps: conditionSteps, run });
+    const sliced = scheduler.makePausable<RuleMessage, undefined, Value>(meter, { steps: conditionCost, run });
     return (message: RuleMessage): Value | Promise<Value> => sliced(message, undefined);
   };
   const sliceList = (steps: readonly StepPlan[]): StepPlan[] => steps.map(sliceStep);
@@ -47,12 +47,12 @@ function sliceWork(work: Exclude<StepWork, { steps: unknown }>, scheduler: RuleS
       // Work pauses by being aborted and run again from its start. A custom step may already have had a side effect by
       // then, so its cost is only counted, and it is never aborted.
       const run: RuleNode['handle'] =
-        work.isOfProgram === true
+        work.isCustom === true
           ? (message, output) => scheduler.runOnce(meter, () => node.handle(message, output))
           : (message, output) => node.handle(message, output);
       return {
         kind: node.kind,
-        handle: scheduler.makePausable<RuleMessage, Output, void>(meter, { steps: actionSteps, run }),
+        handle: scheduler.makePausable<RuleMessage, Output, void>(meter, { steps: actionCost, run }),
       };
     },
   };

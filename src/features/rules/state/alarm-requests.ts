@@ -26,7 +26,7 @@ export function readAlarmRequest(rule: string, key: string, input: unknown): Ala
  * Makes `by` begin with the authenticated account. The caller can write any name there, but the alarm history shows the
  * field as a fact. If the account `panel` sends `by: ann`, the result is `panel for ann`.
  */
-export function inNameOfAccount(request: AlarmRequest, headers: BusEvent['headers']): AlarmRequest {
+export function attributeToAccount(request: AlarmRequest, headers: BusEvent['headers']): AlarmRequest {
   const account = headers[userHeader];
   if (account === undefined) return request;
   const { by = account } = request;

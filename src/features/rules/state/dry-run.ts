@@ -12,10 +12,10 @@ import type { Codec } from '../../../io/codec/api.js';
 import { orderHeader } from '../../devices/api/machine/report-order.js';
 import { readField } from '../../../base/errors.js';
 import { findMissingField } from '../../../expression/missing-fields.js';
-import { findReading } from '../machine/device-clock.js';
+import { findPosition } from '../machine/device-clock.js';
 import { readKeyRecord, writeKeyRecord } from '../machine/key-record.js';
 import type { RuleMessage } from '../api.js';
-import { KeyState, type Reading } from '../machine/key-state.js';
+import { KeyState, type MessagePosition } from '../machine/key-state.js';
 import type { RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import type { RulePlan } from '../machine/rule-plan.js';
@@ -47,22 +47,25 @@ export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, c
     const newValue: unknown = Reflect.get(after, name);
     if (newValue === value || name === 'usedMs' || name === 'cause') continue;
     if (name === 'reading' && before.reading?.[2] !== true && after.reading?.[2] !== true) continue;
-    if (name !== 'previous' || !isStoredAlike(newValue, value, codec)) return false;
+    if (name !== 'previous' || !hasSameEncoding(newValue, value, codec)) return false;
   }
   if (before.cause === after.cause) return true;
   // An alarm that is not active yet will take its value from the last message, so any new message counts as a change.
-  return after.alarm?.active === true && isStoredAlike(toShown(before.cause, plan), toShown(after.cause, plan), codec);
+  return (
+    after.alarm?.active === true &&
+    hasSameEncoding(toVisibleToActions(before.cause, plan), toVisibleToActions(after.cause, plan), codec)
+  );
 }
 
 /** Returns what actions can see of `cause`, the message that the alarm last evaluated. */
-function toShown(cause: RuleMessage | undefined, { showsCauseValue }: RulePlan): unknown {
+function toVisibleToActions(cause: RuleMessage | undefined, { showsCauseValue }: RulePlan): unknown {
   if (cause === undefined) return null;
   const { topic, value, headers, source, captures, variables, facts } = cause;
   const { [orderHeader]: _order, ...shown } = headers;
   return [topic, showsCauseValue ? value : null, shown, source, captures, variables, facts];
 }
 
-function isStoredAlike(left: unknown, right: unknown, codec: Codec): boolean {
+function hasSameEncoding(left: unknown, right: unknown, codec: Codec): boolean {
   try {
     return sameBytes(codec.encode([left]), codec.encode([right]));
   } catch {
@@ -72,7 +75,7 @@ function isStoredAlike(left: unknown, right: unknown, codec: Codec): boolean {
 }
 
 /**
- * Simulates the effect of an event on a key. It updates no counters and emits no outputs. `real` has the callbacks of
+ * Simulates the effect of an event on a key. It updates no counters and emits no outputs. `realEffects` has the callbacks of
  * the running rule: lookups are passed on to it, while outputs and failures are only counted.
  */
 export class DryRun {
@@ -81,8 +84,8 @@ export class DryRun {
   readonly #codec: Codec;
   #effectCount = 0;
 
-  constructor(plan: RulePlan, real: RuleEffects, codec: Codec) {
-    const join: RuleEffects['join'] = (message, variables) => real.join(message, variables);
+  constructor(plan: RulePlan, realEffects: RuleEffects, codec: Codec) {
+    const join: RuleEffects['join'] = (message, variables) => realEffects.join(message, variables);
     const countEffect = (): void => void (this.#effectCount += 1);
     this.plan = plan;
     this.#codec = codec;
@@ -92,13 +95,13 @@ export class DryRun {
       failed: countEffect,
       onClockReset: countEffect,
       count: () => undefined,
-      mayHold: () => real.mayHold(),
-      findMute: real.findMute,
-      extendWait: real.extendWait,
-      worked: real.worked,
+      mayHold: () => realEffects.mayHold(),
+      findMute: realEffects.findMute,
+      extendWait: realEffects.extendWait,
+      onEvaluated: realEffects.onEvaluated,
       // This warning is passed on. An ignored event changes nothing, so it is never run for real, and would go
       // unreported.
-      ignored: real.ignored,
+      onIgnoredEvent: realEffects.onIgnoredEvent,
     };
     this.#machine = new RuleMachine(plan, effects);
   }
@@ -107,7 +110,7 @@ export class DryRun {
    * Returns the state after an event if that grows the record past a multiple of `smallRecordBytes`, and otherwise
    * `undefined`. An event that clears an alarm never counts as growth.
    */
-  findGrown(state: KeyState, event: RuleEvent, nowMs: number): KeyState | undefined {
+  findGrownState(state: KeyState, event: RuleEvent, nowMs: number): KeyState | undefined {
     const before = this.#encode(state);
     const copy = readKeyRecord(state.key, before, this.#codec);
     this.#tryApply(copy, event, nowMs);
@@ -148,16 +151,16 @@ export class DryRun {
    * report that was rebuilt from the latest values of the device. Returns its position, or `undefined` if the report is
    * irrelevant to the alarm, such as one that has only other properties.
    */
-  findReading(key: string, event: RuleEvent, nowMs: number): Reading | undefined {
+  findEvaluatedPosition(key: string, event: RuleEvent, nowMs: number): MessagePosition | undefined {
     const state = new KeyState(key);
-    if (!this.#tryApply(state, event, nowMs)) return findReading(event, nowMs);
+    if (!this.#tryApply(state, event, nowMs)) return findPosition(event, nowMs);
     if (state.reading !== undefined) return state.reading;
     // Suppose the alarm reads `motor.heat`, and the report has `motor` without `heat`. The report has then overwritten
     // a value that the alarm may have evaluated, so its position stands in for that of the lost report.
     const property = /^value\.properties\.([^.]+)\./.exec(this.plan.alarm?.findMissing(event) ?? '')?.[1];
     const isReplaced =
       property !== undefined && readField(readField(event.value, 'properties'), property) !== undefined;
-    return isReplaced ? findReading(event, nowMs) : undefined;
+    return isReplaced ? findPosition(event, nowMs) : undefined;
   }
 
   /** Applies an event to `state`. Returns false if the evaluation failed for another reason than a missing field. */

@@ -17,7 +17,7 @@ import type { RemovedDevices } from './removed-devices.js';
  * The work is split into slices, one per turn of the event loop, and is measured in bytes of records. These are the
  * size of a slice, which takes up to about 10 ms, and the fixed costs of ending an alarm and of snapshotting a key.
  */
-const [bytesPerSlice, alarmBytes, snapshotBytes] = [262_144, 1024, 128];
+const [bytesPerSlice, alarmCostBytes, snapshotCostBytes] = [262_144, 1024, 128];
 
 /**
  * Publishes `cleared` for the active alarms of a changed or deleted rule, so that displays drop them. The actions of
@@ -49,15 +49,15 @@ export class AlarmEnds {
    * The first slice runs synchronously and takes a snapshot, so the caller may change or erase the old state as soon as
    * this call returns its promise. Each further slice runs in its own turn.
    */
-  async run(keyed: KeyedRule | undefined, removed: RemovedDevices, next?: KeyedRule): Promise<void> {
-    if (keyed === undefined) return;
+  async run(oldState: KeyedRule | undefined, deviceKeys: RemovedDevices, nextState?: KeyedRule): Promise<void> {
+    if (oldState === undefined) return;
     this.#runningCount += 1;
     try {
-      const work = endAlarms(keyed, this.#deps, removed, this.#monitor);
+      const work = endAlarms(oldState, this.#deps, deviceKeys, this.#monitor);
       const clearing = finishWithPauses(work, () => nextTurn(this.#deps.clock));
       // In the new version, another node may own the same key. If an event reached it now, it could raise the alarm
       // before this node has published the end of the old one.
-      next?.holdEvents(clearing);
+      nextState?.holdEvents(clearing);
       this.#announce(await clearing);
     } finally {
       this.#runningCount -= 1;
@@ -66,9 +66,9 @@ export class AlarmEnds {
 }
 
 function* endAlarms(
-  keyed: KeyedRule,
+  oldState: KeyedRule,
   deps: RuleRunnerDeps,
-  removed: RemovedDevices,
+  deviceKeys: RemovedDevices,
   monitor: RuleMonitor,
 ): Sliced<readonly Alarm[]> {
   const { bus, clock, host } = deps;
@@ -78,28 +78,28 @@ function* endAlarms(
     atMs: Math.floor(clock.wallMs()),
     note: 'the rule was changed or deleted',
   } as const;
-  const ended: Alarm[] = [];
+  const toAnnounce: Alarm[] = [];
   const shouldYield = countSteps(bytesPerSlice);
   // Take the snapshot before the first pause.
-  const slots = keyed.freezeAlarms();
-  if (shouldYield(slots.reduce((sum, { keys }) => sum + keys.length * snapshotBytes, 0))) yield;
+  const slots = oldState.snapshotAlarms();
+  if (shouldYield(slots.reduce((sum, { keys }) => sum + keys.length * snapshotCostBytes, 0))) yield;
   for (const { keys, isServed } of slots) {
     for (const key of keys) {
-      if (shouldYield(alarmBytes + key.bytes)) yield;
+      if (shouldYield(alarmCostBytes + key.bytes)) yield;
       try {
         const { alarm, cause } = key.read() ?? {};
         if (alarm?.active !== true) continue;
         // Record the end in the device history, if that is enabled.
-        if (host?.notes?.isOn === true) {
-          noteAlarm(host.notes, removed, { ...alarm, ...clearFields }, isServed ? cause : undefined);
+        if (host?.history?.isOn === true) {
+          noteAlarm(host.history, deviceKeys, { ...alarm, ...clearFields }, isServed ? cause : undefined);
         }
         // An alarm that was raised during a mute has not been announced, so its end is not announced either.
-        if (alarm.unannounced !== true) ended.push({ ...alarm, ...clearFields, value: null });
+        if (alarm.unannounced !== true) toAnnounce.push({ ...alarm, ...clearFields, value: null });
         bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...clearFields });
       } catch (error) {
         monitor.outputFailed(error);
       }
     }
   }
-  return ended;
+  return toAnnounce;
 }

@@ -33,7 +33,7 @@ const waitMsMax = 40;
 interface Batch {
   readonly writer: ByteWriter;
   /** Number of events without an id. They are lost if the call fails, because nobody resends them. */
-  count: number;
+  unacknowledgedCount: number;
   /** The pending acknowledgement of the events with an id. It settles with the call. */
   ack: Pending | undefined;
   readonly keys: Set<string>;
@@ -111,13 +111,13 @@ export class EventForwarder {
     const queue = existing ?? { slot, key, batches: [], sent: new Set() };
     let batch = queue.batches.at(-1);
     if (batch === undefined || batch.writer.length + bytes.length > batchBytes) {
-      batch = { writer: new ByteWriter(), count: 0, ack: undefined, keys: new Set() };
+      batch = { writer: new ByteWriter(), unacknowledgedCount: 0, ack: undefined, keys: new Set() };
       queue.batches.push(batch);
     }
     this.#addBytes(-batch.writer.length);
     batch.writer.block(bytes);
     batch.keys.add(key);
-    if (id === undefined) batch.count += 1;
+    if (id === undefined) batch.unacknowledgedCount += 1;
     else batch.ack ??= new Pending();
     this.#addBytes(batch.writer.length);
     if (existing === undefined) void this.#startQueue(queue);
@@ -170,7 +170,7 @@ export class EventForwarder {
   }
 
   async #call(queue: Queue, batch: Batch): Promise<void> {
-    const { writer, count, ack } = batch;
+    const { writer, unacknowledgedCount: count, ack } = batch;
     const { role, codec, clockId } = this.#deps;
     queue.sent.add(batch);
     try {

@@ -8,7 +8,7 @@
  * may update that time only in memory.
  */
 import { ByteWriter, emptyBytes, sameBytes } from '../../../base/bytes.js';
-import { toLiveBytes } from '../../../base/heap-bytes.js';
+import { estimateMutableBytes } from '../../../base/heap-bytes.js';
 import { readKeyRecord, readRecordHead, readRecordTimes, writeKeyRecord } from '../machine/key-record.js';
 import { KeyState, valueBytesMax } from '../machine/key-state.js';
 import { mergeSides } from '../machine/merge-state.js';
@@ -41,7 +41,7 @@ export interface KeyStoreDeps {
 }
 
 /** A snapshot of a key that is decoded only when it is read. */
-export interface FrozenKey {
+export interface KeySnapshot {
   /** Size of the key's record. */
   readonly bytes: number;
   read(): KeyState | undefined;
@@ -55,7 +55,7 @@ const blockBytes = 32_768;
  * The stored time of the last event (`usedMs`) of an active alarm lags the real one by less than this. It MUST be well
  * below `lateMs` of `MissedRemovals`, which compares that time with the removal of the device.
  */
-const alarmUseLagMs = 30_000;
+const storedUseLagMsMax = 30_000;
 
 /**
  * The keys of one rule on this node: a write-back cache over the records in placement, used by `RuleState`. It also
@@ -84,8 +84,8 @@ export class KeyStore {
   readonly memory: KeyMemory | undefined;
   readonly #deps: KeyStoreDeps;
   readonly #resourceId: string;
-  readonly #idle = this.#createIdle((slot) => this.#keysOf(slot));
-  readonly #idleLarge = this.#createIdle((slot) => slot.largeKeys.keys());
+  readonly #idleKeys = this.#createIdleKeys((slot) => this.#keysOf(slot));
+  readonly #idleLargeKeys = this.#createIdleKeys((slot) => slot.largeKeys.keys());
   /** Estimated heap used by the values of the decoded keys. */
   #decodedBytes = 0;
   /** Total size of the records that are larger than `smallRecordBytes`. */
@@ -109,9 +109,9 @@ export class KeyStore {
   }
 
   /** Accounts for the value of an event, which its key may retain until the next write. */
-  onTaken(state: KeyState, value: unknown): void {
+  onEventApplied(state: KeyState, value: unknown): void {
     if (this.memory !== undefined || (!state.hasValues && state.windows[0]?.values === undefined)) return;
-    this.#decodedBytes += toLiveBytes(value, valueHeapBytesMax, true);
+    this.#decodedBytes += estimateMutableBytes(value, valueHeapBytesMax, true);
   }
 
   /**
@@ -120,7 +120,7 @@ export class KeyStore {
    */
   makeLargeSpace(nowMs: number): boolean {
     while (this.#largeBytes >= this.#deps.capacity.largeBytes && this.memory === undefined) {
-      if (!this.#idleLarge.evictOne(nowMs, this.size)) return false;
+      if (!this.#idleLargeKeys.evictOne(nowMs, this.size)) return false;
     }
     return true;
   }
@@ -130,7 +130,7 @@ export class KeyStore {
    * `save`.
    */
   find(slot: OwnedSlot, key: string): KeyState | undefined {
-    if (slot.unread !== undefined) this.#onRead(this.#takeUnread(slot, key)?.length ?? 0);
+    if (slot.unread !== undefined) this.#onRead(this.#loadUnread(slot, key)?.length ?? 0);
     const changed = slot.changed.get(key);
     if (changed !== undefined) return changed.isStored ? changed : undefined;
     const record = this.#deps.placed.read(key);
@@ -145,7 +145,7 @@ export class KeyStore {
    * Takes a snapshot of a key, which stays readable after its slot is gone. The record of an unread key is not
    * validated, so reading it can throw `invalid-value`.
    */
-  snapshot(slot: OwnedSlot, key: string): FrozenKey {
+  snapshot(slot: OwnedSlot, key: string): KeySnapshot {
     const changed = slot.changed.get(key);
     const record = this.#deps.placed.read(key);
     const read = (): KeyState | undefined => {
@@ -167,7 +167,7 @@ export class KeyStore {
     // that matched it, so that event must be written.
     if (monitor.watchers.size > 0) return false;
     const record = placed.read(state.key);
-    return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < alarmUseLagMs;
+    return record !== undefined && Math.max(nowMs, state.usedMs) - readRecordTimes(record).usedMs < storedUseLagMsMax;
   }
 
   /** Returns a state together with its last use, including one that is known only in memory. */
@@ -212,7 +212,7 @@ export class KeyStore {
 
   /** Converts an unread key, and returns the size of its record. The slot MUST be written before the key is read. */
   adopt(slot: OwnedSlot, key: string): number {
-    const record = this.#takeUnread(slot, key);
+    const record = this.#loadUnread(slot, key);
     const state = slot.changed.get(key);
     if (record === undefined || state === undefined) return 0;
     // Encode the key again immediately, because the decoded keys of a whole slot may not fit into the heap.
@@ -293,7 +293,7 @@ export class KeyStore {
     this.changedCount -= slot.changed.size;
     slot.changed.clear();
     slot.alarms.clear();
-    for (const key of slot.largeKeys.keys()) this.#setSize(slot, key, 0);
+    for (const key of slot.largeKeys.keys()) this.#trackLargeRecord(slot, key, 0);
     this.memory?.unload(slot);
     if (this.size === 0) this.wakes = new WakeList();
   }
@@ -302,20 +302,20 @@ export class KeyStore {
    * Converts an unread key into a changed one, and returns its record. Another node or another version of the rule may
    * have written that record.
    */
-  #takeUnread(slot: OwnedSlot, key: string): Uint8Array | undefined {
+  #loadUnread(slot: OwnedSlot, key: string): Uint8Array | undefined {
     const { placed, monitor } = this.#deps;
     const shiftMs = slot.unread?.get(key);
     if (slot.unread?.delete(key) !== true) return undefined;
     const stored = placed.read(key);
-    const earlier = this.#swapRetained(slot, key, stored);
-    const record = earlier ?? stored;
+    const restored = this.#swapRetained(slot, key, stored);
+    const record = restored ?? stored;
     if (record === undefined) return undefined;
     this.#addKeyCount(slot, 1);
     this.memory?.set(slot, key, record.length);
     try {
       const state = this.#convert(key, record, shiftMs ?? 0, slot);
-      if (earlier !== undefined && stored !== undefined) state.ended = this.#convert(key, stored, 0, slot).ended;
-      this.#raiseAgain(state);
+      if (restored !== undefined && stored !== undefined) state.ended = this.#convert(key, stored, 0, slot).ended;
+      this.#reannounceRestoredAlarm(state);
       slot.usedMs.delete(key);
       slot.queriedMs.delete(key);
       if (readRecordHead(record).shape !== this.machine.plan.shape) monitor.reset(1);
@@ -330,7 +330,7 @@ export class KeyStore {
 
   /** Yields the keys of a slot that are restored because the rule was rolled back to an earlier version. */
   *restoredKeysOf({ index }: OwnedSlot): Generator<string> {
-    for (const table of this.#deps.cluster?.spared?.listUndone(this.#resourceId, index) ?? []) {
+    for (const table of this.#deps.cluster?.retainedRecords?.listUndone(this.#resourceId, index) ?? []) {
       for (const [key] of table.entries()) yield key;
     }
   }
@@ -343,18 +343,18 @@ export class KeyStore {
   #swapRetained({ index }: OwnedSlot, key: string, stored: Uint8Array | undefined): Uint8Array | undefined {
     // A record belongs to this version if it has the same `shape`, a hash of the fields that determine what the state
     // means.
-    const retained = this.#deps.cluster?.spared;
+    const retained = this.#deps.cluster?.retainedRecords;
     const isOfThisVersion = (record?: Uint8Array): boolean =>
       record !== undefined && readRecordHead(record).shape === this.machine.plan.shape;
     if (retained === undefined) return undefined;
     try {
       // `listUndone` returns the tables of records that a rollback restores.
       const table = retained.listUndone(this.#resourceId, index).find((one) => isOfThisVersion(one.get(key)));
-      const earlier = table?.get(key)?.slice();
+      const restored = table?.get(key)?.slice();
       table?.delete(key);
       if (isOfThisVersion(stored)) return undefined;
       if (stored !== undefined) retained.retainRecord(this.#resourceId, index, key, stored);
-      return earlier;
+      return restored;
     } catch (error) {
       // A corrupt record is reported when the key is read.
       if (readField(error, 'code') !== 'invalid-value') this.#deps.monitor.report(error);
@@ -367,11 +367,11 @@ export class KeyStore {
    * must be announced as raised again. It is therefore marked as if it had been raised during a mute that is now over,
    * because the end of a mute announces such an alarm.
    */
-  #raiseAgain(state: KeyState): void {
+  #reannounceRestoredAlarm(state: KeyState): void {
     const { alarm } = state;
     if (alarm?.active !== true) return;
-    const undoneMs = this.#deps.cluster?.spared?.findUndoneMs(this.#resourceId);
-    if (alarm.atMs < (undoneMs ?? -Infinity)) {
+    const rollbackMs = this.#deps.cluster?.retainedRecords?.findRollbackMs(this.#resourceId);
+    if (alarm.atMs < (rollbackMs ?? -Infinity)) {
       state.alarm = { muted: { id: 'rollback', untilMs: 0 }, ...alarm, unannounced: true };
     }
   }
@@ -383,7 +383,7 @@ export class KeyStore {
 
   #delete(slot: OwnedSlot, key: string): void {
     this.save(slot, Object.assign(new KeyState(key), { isStored: true }));
-    this.#setSize(slot, key, 0);
+    this.#trackLargeRecord(slot, key, 0);
   }
 
   #keysOf(slot: OwnedSlot): Iterable<string> {
@@ -394,7 +394,7 @@ export class KeyStore {
   #toRecord(slot: OwnedSlot, state: KeyState): Uint8Array | undefined {
     const record = state.isStored ? this.#encode(state) : undefined;
     this.memory?.set(slot, state.key, record?.length);
-    this.#setSize(slot, state.key, record?.length ?? 0);
+    this.#trackLargeRecord(slot, state.key, record?.length ?? 0);
     return record;
   }
 
@@ -407,7 +407,7 @@ export class KeyStore {
     return this.#deps.placed.isStrict && this.memory === undefined;
   }
 
-  #setSize({ largeKeys }: OwnedSlot, key: string, bytes: number): void {
+  #trackLargeRecord({ largeKeys }: OwnedSlot, key: string, bytes: number): void {
     const largeBytes = bytes > smallRecordBytes ? bytes : 0;
     if (largeBytes === 0 && largeKeys.size === 0) return;
     this.#largeBytes += largeBytes - (largeKeys.get(key) ?? 0);
@@ -467,10 +467,10 @@ export class KeyStore {
   }
 
   #evictOne(nowMs: number): boolean {
-    return this.#idle.evictOne(nowMs, this.size);
+    return this.#idleKeys.evictOne(nowMs, this.size);
   }
 
-  #createIdle(keysOf: (slot: OwnedSlot) => Iterable<string>): IdleKeys {
+  #createIdleKeys(keysOf: (slot: OwnedSlot) => Iterable<string>): IdleKeys {
     const searchSlot = (slot: OwnedSlot): IdleKey[] =>
       slot.phase === 'loaded' ? [...keysOf(slot)].flatMap((key) => this.#findIdle(slot, key) ?? []) : [];
     return new IdleKeys(
@@ -516,5 +516,5 @@ export interface KeyUse {
 
 /** Returns the latest time at which the last event can have been. `ownedMs` is when this node took over the slot. */
 function toLatestUseMs({ ownedMs }: OwnedSlot, { usedMs }: KeyState): number {
-  return Math.max(usedMs, Math.min(usedMs + alarmUseLagMs, ownedMs));
+  return Math.max(usedMs, Math.min(usedMs + storedUseLagMsMax, ownedMs));
 }

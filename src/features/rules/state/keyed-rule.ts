@@ -24,7 +24,7 @@ import { findFillMax } from '../rule-hops.js';
 import { TenantQueue } from '../scheduling/tenant-queue.js';
 import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import { type ChangeQueryResult, ChangeQueries } from './change-queries.js';
-import type { FrozenKey, KeyUse } from './key-store.js';
+import type { KeySnapshot, KeyUse } from './key-store.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { firstKeys, type OwnAlarms, type PageSize } from './own-alarms.js';
 import { OwnedSlot } from './owned-slot.js';
@@ -48,26 +48,26 @@ export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'queue'> & 
    * Adds missing device attributes to a forwarded event. Returns `undefined` if they must be read first. An event with
    * an id is then retried by its sender, and any other is passed to `take` again later.
    */
-  readonly complete?: (forwarded: ForwardedEvent) => RuleEvent | undefined;
+  readonly addAttributes?: (forwarded: ForwardedEvent) => RuleEvent | undefined;
   /** True while events that the rule has accepted wait for their device attributes. */
-  readonly holdsTaken?: () => boolean;
+  readonly hasEventsAwaitingAttributes?: () => boolean;
   /**
    * Returns when an event entered the backlog, the stream in which reports wait while the rule is stuck, or `undefined`
    * if it did not.
    */
-  readonly findTimeMs?: (id: string) => number | undefined;
+  readonly findBacklogTimeMs?: (id: string) => number | undefined;
 };
 
 /** The placement role of a rule. */
 export interface KeyedRole extends Pick<PlacementRole, 'strict' | 'isLossless'> {
   readonly name: RoleName;
   /** True for a stateless rule that only stores its events. They go to the actions unchanged, see `StoredEvents`. */
-  readonly keepsEvents?: boolean;
+  readonly storesEvents?: boolean;
 }
 
-/** The alarm keys of one slot, as captured by `freezeAlarms`. */
-export interface FrozenSlot {
-  readonly keys: readonly FrozenKey[];
+/** The alarm keys of one slot, as captured by `snapshotAlarms`. */
+export interface SlotSnapshot {
+  readonly keys: readonly KeySnapshot[];
   readonly isServed: boolean;
 }
 
@@ -125,15 +125,15 @@ export class KeyedRule {
    * nothing overtakes its events.
    */
   readonly #keyQueue: KeyQueue | undefined;
-  readonly #keepsEvents: boolean;
+  readonly #storesEvents: boolean;
   /** Number of slots that this node has lost without a handover. */
   #lostCount = 0;
 
-  constructor(deps: KeyedRuleDeps, plan: RulePlan, { keepsEvents = false, ...roleOptions }: KeyedRole) {
+  constructor(deps: KeyedRuleDeps, plan: RulePlan, { storesEvents = false, ...roleOptions }: KeyedRole) {
     const { cluster, quota } = deps;
     const { name } = roleOptions;
     this.#deps = deps;
-    this.#keepsEvents = keepsEvents;
+    this.#storesEvents = storesEvents;
     this.#queue = this.#createQueue();
     this.#keyQueue = this.#queue instanceof KeyQueue ? this.#queue : undefined;
     const role = {
@@ -152,18 +152,20 @@ export class KeyedRule {
     this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, queue: this.#keyQueue }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
     // A change query is a read-only call that asks the owner whether an event would change its key, to avoid a write.
-    const peers = quota === undefined && !keepsEvents ? cluster?.questions : undefined;
+    const queryTransport = quota === undefined && !storesEvents ? cluster?.changeQueries : undefined;
     const evaluateQuery = (events: readonly ForwardedEvent[]): ChangeQueryResult =>
-      deps.holdsTaken?.() === true || this.state.time.isStopped ? [] : this.state.evaluateQuery(events);
-    this.#stopServingQueries = peers?.serve(name, (bytes) => evaluateQuery(readEvents(deps.codec, bytes)));
+      deps.hasEventsAwaitingAttributes?.() === true || this.state.time.isStopped
+        ? []
+        : this.state.evaluateQuery(events);
+    this.#stopServingQueries = queryTransport?.serve(name, (bytes) => evaluateQuery(readEvents(deps.codec, bytes)));
     this.#queries =
-      peers &&
+      queryTransport &&
       new ChangeQueries({
         ...deps,
         forwarder: this.#forwarder,
         evaluate: evaluateQuery,
-        findOwner: (key) => peers.findOwner(name, key),
-        query: (owner, events) => peers.query(owner, name, events),
+        findOwner: (key) => queryTransport.findOwner(name, key),
+        query: (owner, events) => queryTransport.query(owner, name, events),
       });
   }
 
@@ -179,7 +181,7 @@ export class KeyedRule {
    * loading.
    */
   get isRead(): boolean {
-    return this.#findReadSlots().length === this.#slots.size;
+    return this.#findLoadedSlots().length === this.#slots.size;
   }
 
   /** True if this node owns a key and currently serves its slot. */
@@ -216,7 +218,7 @@ export class KeyedRule {
     if (id === undefined && slot !== undefined) this.#queries?.abandon(key);
     const isRemote = slot === undefined || !placed.isServing(index);
     if (isRemote) this.#keyQueue?.flush(key);
-    if (isRemote || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecoverReading(slot, forwarded)) {
+    if (isRemote || id !== undefined || this.#forwarder.isBusy(index) || state.mustRecoverPosition(slot, forwarded)) {
       return this.#forward(index, forwarded, id === undefined || isOwn, !isRemote);
     }
     if (this.#mustWait(forwarded)) this.#queue.add(forwarded, messageToHeapBytes(event));
@@ -285,7 +287,7 @@ export class KeyedRule {
 
   /** Returns up to `limit` keys with an active alarm that sort after `afterKey`. */
   findAlarmKeys(afterKey: string, limit: number): readonly string[] {
-    return limit === 0 ? [] : firstKeys(this.#findReadSlots(), afterKey, limit);
+    return limit === 0 ? [] : firstKeys(this.#findLoadedSlots(), afterKey, limit);
   }
 
   /** Yields the alarms of `findAlarmKeys`, and decodes them one at a time. */
@@ -302,7 +304,7 @@ export class KeyedRule {
    * Snapshots all keys with an active alarm, and all unread keys, without decoding them. The snapshots stay readable
    * after `erase`.
    */
-  freezeAlarms(): readonly FrozenSlot[] {
+  snapshotAlarms(): readonly SlotSnapshot[] {
     const { state } = this;
     if (state.store.machine.plan.alarm === undefined) return [];
     return [...this.#slots.keys()].map((index) => {
@@ -315,7 +317,7 @@ export class KeyedRule {
   /** Returns a page of the alarms of `eachAlarm`. With `size`, the page ends early if the values are large. */
   ownAlarms(afterKey: string, limit: number, size?: PageSize): OwnAlarms {
     const { placed } = this.#role;
-    const slots = this.#findReadSlots();
+    const slots = this.#findLoadedSlots();
     const alarms: Alarm[] = [];
     let isCut = false;
     for (const alarm of this.eachAlarm(afterKey, limit)) {
@@ -372,7 +374,7 @@ export class KeyedRule {
     return this.#keyQueue?.mustWait(forwarded) ?? this.#queue.size > 0;
   }
 
-  #findReadSlots(): readonly OwnedSlot[] {
+  #findLoadedSlots(): readonly OwnedSlot[] {
     return [...this.#slots.values()].filter(({ isRead }) => isRead);
   }
 
@@ -419,7 +421,7 @@ export class KeyedRule {
   }
 
   #flush(index: number): void {
-    const slot = this.state.wholeSlot(index);
+    const slot = this.state.fullyLoadedSlot(index);
     // The outbox deletes the record of a finished output in its second sweep. Run both now, so that the next owner does
     // not repeat those outputs.
     if (this.state.outbox.sweep()) this.state.outbox.sweep();
@@ -449,14 +451,14 @@ export class KeyedRule {
     const slot = must(state.slot(index), 'the slot of a call');
     const request = readList<OwnerRequest>(codec, body);
     const events = request[0] === 'events' ? readEvents(codec, request[2]) : [];
-    const recalls = new Map<string, Promise<void>>();
+    const recoveries = new Map<string, Promise<void>>();
     for (const forwarded of events) {
-      if (!recalls.has(forwarded.key) && state.mustRecoverReading(slot, forwarded)) {
-        recalls.set(forwarded.key, state.recoverReading(slot, forwarded));
+      if (!recoveries.has(forwarded.key) && state.mustRecoverPosition(slot, forwarded)) {
+        recoveries.set(forwarded.key, state.recoverPosition(slot, forwarded));
       }
     }
-    if (recalls.size === 0 && slot.lastCall === undefined) return this.#run(slot, key, request, events);
-    const result = Promise.all([slot.lastCall, ...recalls.values()])
+    if (recoveries.size === 0 && slot.lastCall === undefined) return this.#run(slot, key, request, events);
+    const result = Promise.all([slot.lastCall, ...recoveries.values()])
       .finally(() => {
         if (slot.lastCall === settled) slot.lastCall = undefined;
       })
@@ -499,7 +501,7 @@ export class KeyedRule {
     // The request has a removal topic, so the device of the key was removed.
     if (request[2] !== undefined) {
       if (existing !== undefined && isOfOtherProduct(existing, request[2])) return undefined;
-      this.state.readings.forget(key);
+      this.state.positions.forget(key);
       if (existing === undefined) return undefined;
       return store.save(slot, store.machine.forget(existing, request[1], time.now()));
     }
@@ -521,7 +523,7 @@ export class KeyedRule {
     const aheadMs = cluster?.aheadOf(clockId) ?? 0;
     const withId = events.filter(({ id }) => id !== undefined);
     const fillMax = Math.max(...withId.map(({ event }) => findFillMax(event.headers)));
-    const isStored = this.#createDuplicateCheck(slot);
+    const isDuplicate = this.#createDuplicateCheck(slot);
     const ids = new Set<string>();
     let refusal: string | undefined;
     for (const forwarded of events) {
@@ -532,32 +534,32 @@ export class KeyedRule {
         continue;
       }
       if (id !== undefined) {
-        if (ids.has(id) || isStored(id)) continue;
-        refusal ??= this.#prepareReport(slot, key, ids.size === 0, fillMax);
+        if (ids.has(id) || isDuplicate(id)) continue;
+        refusal ??= this.#admitEventWithId(slot, key, ids.size === 0, fillMax);
         if (refusal !== undefined) continue;
         ids.add(id);
       }
       const ageMs = nowMs - takenMs - aheadMs;
-      this.#takeOne(slot, { key, event, id, takenMs: this.#keepsTime(ageMs, id) ? nowMs - ageMs : nowMs }, ids);
+      this.#takeOne(slot, { key, event, id, takenMs: this.#isAgePlausible(ageMs, id) ? nowMs - ageMs : nowMs }, ids);
     }
     this.#storeIds(slot, [...ids], events);
     return refusal;
   }
 
   #findReceivedMs(id: string | undefined): number {
-    return (id === undefined ? undefined : this.#deps.findTimeMs?.(id)) ?? this.state.time.now();
+    return (id === undefined ? undefined : this.#deps.findBacklogTimeMs?.(id)) ?? this.state.time.now();
   }
 
   /**
    * True if an event of this age keeps its original time. Forwarding takes at most `forwardMsMax`, so an older event
    * must come from the backlog. Any other age means that a clock is wrong, and the current time is used instead.
    */
-  #keepsTime(ageMs: number, id: string | undefined): boolean {
+  #isAgePlausible(ageMs: number, id: string | undefined): boolean {
     return ageMs >= 0 && (ageMs <= forwardMsMax || (id !== undefined && this.state.hasBacklog));
   }
 
   #completeAttributes(forwarded: ForwardedEvent): RuleEvent | undefined {
-    const { complete } = this.#deps;
+    const { addAttributes: complete } = this.#deps;
     return complete === undefined ? forwarded.event : complete(forwarded);
   }
 
@@ -566,7 +568,7 @@ export class KeyedRule {
    * `isFirst` is true until the call has accepted an event with an id. `fillMax` is the fill ratio of the outbox from
    * which the event is refused.
    */
-  #prepareReport(slot: OwnedSlot, key: string, isFirst: boolean, fillMax: number): string | undefined {
+  #admitEventWithId(slot: OwnedSlot, key: string, isFirst: boolean, fillMax: number): string | undefined {
     const { quota, scheduler } = this.#deps;
     // If events of the key remain after this, the rule must yield, and so refuses the event.
     this.#keyQueue?.flushUntilYield(key, slot);
@@ -584,7 +586,7 @@ export class KeyedRule {
     const queue = this.#queue;
     const mustWait = id === undefined && (queue instanceof KeyQueue ? queue.mustWait(forwarded) : queue.isBusy);
     if (mustWait) queue.add(forwarded, messageToHeapBytes(event));
-    else if (this.#keepsEvents && id !== undefined) this.state.storeEvent(slot, { ...event, id });
+    else if (this.#storesEvents && id !== undefined) this.state.storeEvent(slot, { ...event, id });
     else if (!this.state.take(slot, forwarded) && id !== undefined) ids.delete(id);
   }
 
@@ -600,8 +602,8 @@ export class KeyedRule {
   }
 
   #findRefusal(fillMax: number): string | undefined {
-    const limit = this.#findOverloadError(fillMax);
-    if (limit !== undefined) return withoutCode(limit.message);
+    const overloadError = this.#findOverloadError(fillMax);
+    if (overloadError !== undefined) return withoutCode(overloadError.message);
     if (this.#deps.scheduler?.mustYield === true) return 'the rules of the node are busy';
     return this.state.store.memory?.isHeavy === true ? 'the keys of the rule wait for their write' : undefined;
   }
@@ -613,8 +615,8 @@ export class KeyedRule {
    */
   #findEarlyRefusal(index: number, { id, event }: ForwardedEvent): ClusterError | undefined {
     if (id === undefined || this.#deps.quota === undefined || this.#forwarder.isBusy(index)) return undefined;
-    const isStored = this.#slots.get(index)?.seen?.findRecord(id) !== undefined;
-    return isStored ? undefined : this.#findOverloadError(findFillMax(event.headers));
+    const isDuplicate = this.#slots.get(index)?.seen?.findRecord(id) !== undefined;
+    return isDuplicate ? undefined : this.#findOverloadError(findFillMax(event.headers));
   }
 
   #findOverloadError(fillMax: number): ClusterError | undefined {

@@ -1,22 +1,22 @@
 import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { copyText } from '../../../base/text.js';
 import { skewMsMax } from '../../devices/api/machine/report-order.js';
-import { isOlderReading, limitArrival } from '../machine/device-clock.js';
-import type { KeyState, Reading } from '../machine/key-state.js';
+import { isOlderPosition, limitArrival } from '../machine/device-clock.js';
+import type { KeyState, MessagePosition } from '../machine/key-state.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 import type { OwnedSlot } from './owned-slot.js';
 
-interface Entry {
+interface CachedPosition {
   /** Identifies the period in which this node owns the slot. An entry from an earlier period is ignored. */
   readonly ownership: symbol;
-  reading: Reading | undefined;
+  reading: MessagePosition | undefined;
   /** True if no earlier owner of the key has evaluated a newer report. */
   isNewest: boolean;
 }
 
 /** Maximum number of entries for all rules of a tenant together, about 5 MiB. */
 const tenantEntriesMax = 20_000;
-const entriesByTenant = new WeakMap<TenantQuota, BoundedMap<string, Entry>>();
+const entriesByTenant = new WeakMap<TenantQuota, BoundedMap<string, CachedPosition>>();
 
 /**
  * Keeps a device report that arrives out of order from changing an alarm, without a write for every report.
@@ -30,7 +30,7 @@ const entriesByTenant = new WeakMap<TenantQuota, BoundedMap<string, Entry>>();
  * position can be recovered from the latest values of the device.
  */
 export class NewestReadings {
-  readonly #entries: BoundedMap<string, Entry>;
+  readonly #entries: BoundedMap<string, CachedPosition>;
   readonly #prefix: string;
 
   constructor(rule: string, keysMax: number, quota: TenantQuota | undefined) {
@@ -57,7 +57,7 @@ export class NewestReadings {
    * A position is a tuple. Index 1 is the order of the report, with its arrival time and, if it has one, its own
    * timestamp. Index 2 is true if the key's record stores the position, which then needs no new entry here.
    */
-  note(slot: OwnedSlot, { key, reading }: KeyState): void {
+  update(slot: OwnedSlot, { key, reading }: KeyState): void {
     const existing = this.#find(slot, key);
     if (existing === undefined && (reading === undefined || reading[2])) return;
     const entry = existing ?? this.#add(slot, key);
@@ -73,11 +73,12 @@ export class NewestReadings {
    * Caches the position that was recovered from the latest values, unless the state already has a newer one. The state
    * must have gone through `restore`.
    */
-  adopt(slot: OwnedSlot, { key, reading }: KeyState, found: Reading | undefined): void {
+  adopt(slot: OwnedSlot, { key, reading }: KeyState, recovered: MessagePosition | undefined): void {
     const entry = this.#find(slot, key) ?? this.#add(slot, key);
     // A report that an earlier owner evaluated arrived before this node took over the slot. Its arrival time is capped
     // at that moment, in case the clock of the node that received it was ahead.
-    entry.reading = found === undefined || isOlderReading(found, reading) ? reading : limitArrival(found, slot.ownedMs);
+    entry.reading =
+      recovered === undefined || isOlderPosition(recovered, reading) ? reading : limitArrival(recovered, slot.ownedMs);
     entry.isNewest = true;
   }
 
@@ -85,12 +86,12 @@ export class NewestReadings {
     this.#entries.delete(this.#prefix + key);
   }
 
-  #find({ ownership }: OwnedSlot, key: string): Entry | undefined {
+  #find({ ownership }: OwnedSlot, key: string): CachedPosition | undefined {
     const entry = this.#entries.get(this.#prefix + key);
     return entry?.ownership === ownership ? entry : undefined;
   }
 
-  #add({ ownership }: OwnedSlot, key: string): Entry {
+  #add({ ownership }: OwnedSlot, key: string): CachedPosition {
     const entry = { ownership, reading: undefined, isNewest: false };
     this.#entries.set(copyText(this.#prefix + key), entry);
     return entry;

@@ -42,7 +42,7 @@ export interface PresentStateDeps {
   readonly keyed: KeyedRule;
   readonly latest: LatestValues | undefined;
   /** The device attributes, such as labels and settings, if the rule reads them. */
-  readonly facts: RuleAttributes | undefined;
+  readonly attributes: RuleAttributes | undefined;
   readonly uptime: Uptime | undefined;
 }
 
@@ -58,7 +58,7 @@ const firstRoundMs = 1000;
  * restarted node have reconnected.
  */
 const lastRoundMs = 30_000;
-const afterFailure = { budget: 'present state', pause: { backoffMs: 1000, backoffMaxMs: lastRoundMs } };
+const retryPolicy = { budget: 'present state', pause: { backoffMs: 1000, backoffMaxMs: lastRoundMs } };
 /** Number of failed rounds that are only logged at debug level, because a starting cluster needs a few attempts. */
 const quietFailuresMax = 3;
 
@@ -76,9 +76,9 @@ const quietFailuresMax = 3;
 export class PresentState {
   readonly #deps: PresentStateDeps;
   /** Topic patterns of the `latest` joins to backfill. */
-  readonly #joinSources: readonly string[];
+  readonly #joinPatternTexts: readonly string[];
   /** Topic patterns whose current values the alarm evaluates. Empty if the alarm is not backfilled. */
-  readonly #alarmSources: readonly string[];
+  readonly #alarmPatternTexts: readonly string[];
   readonly #alarmPatterns: readonly TopicPattern[];
   readonly #pause: () => Promise<void>;
   readonly #stopChanges: Unlisten | undefined;
@@ -101,28 +101,30 @@ export class PresentState {
     const { alarm, window, hasOwnKeys } = rule.plan;
     this.#deps = deps;
     this.#pause = createYield(clock);
-    this.#joinSources = rule.joins.flatMap(({ kind, source }) =>
+    this.#joinPatternTexts = rule.joins.flatMap(({ kind, source }) =>
       kind === 'latest' && hasCurrentValues(source) ? [source] : [],
     );
     // The alarm is not backfilled if it counts events, with a window or with `times`, because old events must not be
     // counted as new ones. Nor is it if several topics share a key, because the result would depend on the arbitrary
     // order in which their values are read.
     const backfillsAlarm = alarm !== undefined && (window ?? alarm.times) === undefined && hasOwnKeys;
-    this.#alarmSources = backfillsAlarm ? rule.from.filter(hasCurrentValues) : [];
-    this.#alarmPatterns = this.#alarmSources.flatMap((text) => parsePattern(text));
+    this.#alarmPatternTexts = backfillsAlarm ? rule.from.filter(hasCurrentValues) : [];
+    this.#alarmPatterns = this.#alarmPatternTexts.flatMap((text) => parsePattern(text));
     // Live events for which this predicate is true are skipped, and left to the last round.
-    keyed.state.isDeferredToBackfill = this.#alarmSources.length > 0 ? this.#isOfLostNode : undefined;
-    if (this.#joinSources.length > 0) {
+    keyed.state.isDeferredToBackfill = this.#alarmPatternTexts.length > 0 ? this.#isNodeLostEvent : undefined;
+    if (this.#joinPatternTexts.length > 0) {
       const filled = Promise.resolve(fetched).then(() => this.#attempt(() => this.#fillJoins()));
       keyed.holdEvents(endsInTime(clock, holdMs, filled));
       void filled.then(() => this.#schedule(firstRoundMs));
-    } else if (this.#alarmSources.length > 0) this.#schedule(firstRoundMs);
-    if (this.#alarmSources.length > 0) this.#stopChanges = deps.facts?.onChange((device) => this.#onChange(device));
+    } else if (this.#alarmPatternTexts.length > 0) this.#schedule(firstRoundMs);
+    if (this.#alarmPatternTexts.length > 0) {
+      this.#stopChanges = deps.attributes?.onChange((device) => this.#onAttributesChanged(device));
+    }
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#endGrace();
+    this.#stopDeferringEvents();
     this.#cancel?.();
     this.#stopChanges?.();
     this.#clearError?.();
@@ -133,15 +135,15 @@ export class PresentState {
    * publishes such events for its former devices after its rules have started. Those devices are probably about to
    * reconnect, so the events are skipped, and the last round evaluates the devices that are still offline.
    */
-  readonly #isOfLostNode = ({ topic, value }: RuleEvent): boolean => {
+  readonly #isNodeLostEvent = ({ topic, value }: RuleEvent): boolean => {
     if (!topic.startsWith('/device-state/') || readField(value, 'reason') !== 'node-lost') return false;
     const segments = topicToSegments(topic);
     return this.#alarmPatterns.some(({ text }) => matchesPattern(text, segments));
   };
 
-  #endGrace(): void {
+  #stopDeferringEvents(): void {
     const { state } = this.#deps.keyed;
-    if (state.isDeferredToBackfill === this.#isOfLostNode) state.isDeferredToBackfill = undefined;
+    if (state.isDeferredToBackfill === this.#isNodeLostEvent) state.isDeferredToBackfill = undefined;
   }
 
   #schedule(waitMs: number): void {
@@ -157,20 +159,21 @@ export class PresentState {
     const { keyed, clock } = this.#deps;
     const isLast = this.#isLastRound();
     const owned = keyed.listOwned();
-    const isNew = (slot: symbol): boolean => this.#alarmSources.length > 0 && this.#backfilledSlots?.has(slot) !== true;
+    const isNew = (slot: symbol): boolean =>
+      this.#alarmPatternTexts.length > 0 && this.#backfilledSlots?.has(slot) !== true;
     const isDue =
       isLast || this.#failureCount > 0 || this.#backfilledSlots === undefined || [...owned.keys()].some(isNew);
     if (keyed.state.isPaused || keyed.state.hasBacklog || !isDue) return this.#schedule(firstRoundMs);
-    if (isLast) this.#endGrace();
+    if (isLast) this.#stopDeferringEvents();
     const isDone = await this.#attempt(async () => {
       await this.#fillJoins();
       await this.#fillAlarms(isLast);
       const wereAllSlotsServed = [...keyed.listOwned()].every(([slot, serves]) => serves && owned.get(slot) === true);
-      if (!wereAllSlotsServed && this.#alarmSources.length > 0) {
+      if (!wereAllSlotsServed && this.#alarmPatternTexts.length > 0) {
         throw new ClusterError('unavailable', 'some keys had no owner');
       }
     });
-    if (!isDone) return this.#schedule(retryPauseMs(clock, afterFailure, this.#lastError, this.#failureCount));
+    if (!isDone) return this.#schedule(retryPauseMs(clock, retryPolicy, this.#lastError, this.#failureCount));
     [this.#backfilledSlots, this.#failureCount] = [new Set(owned.keys()), 0];
     this.#clearError?.();
     this.#clearError = undefined;
@@ -203,12 +206,12 @@ export class PresentState {
    * Evaluates the last reports of a device again after its attributes have changed, if the alarm failed on them. The
    * failure may have been due to a wrong setting of the device, which is now corrected.
    */
-  #onChange(device: string): void {
+  #onAttributesChanged(device: string): void {
     const { readReports, monitor, keyed } = this.#deps;
     const { product, id } = nameToRef(device);
     const topic = reportTopic({ product: toOwnName(product), id });
     if (readReports === undefined || !monitor.hasFailed(topic)) return;
-    const template = this.#toMessage(createSubscriptionFilter(this.#alarmSources), topic, null);
+    const template = this.#toMessage(createSubscriptionFilter(this.#alarmPatternTexts), topic, null);
     const mayBackfill = (key: string): boolean =>
       keyed.serves(key) && !keyed.state.isPaused && monitor.hasFailed(topic);
     outsideCalls(async () => this.#evaluate(template, await readReports(device), mayBackfill)).catch((error: unknown) =>
@@ -229,7 +232,7 @@ export class PresentState {
 
   async #fillJoins(): Promise<void> {
     const { keyed, latest, monitor } = this.#deps;
-    for await (const present of this.#eachPresentTopic(this.#joinSources)) {
+    for await (const present of this.#eachPresentTopic(this.#joinPatternTexts)) {
       const { topic } = present;
       if (latest?.get(topic) !== undefined) continue;
       const { whole } = await present.read();
@@ -243,17 +246,17 @@ export class PresentState {
 
   async #fillAlarms(isLast: boolean): Promise<void> {
     const { state } = this.#deps.keyed;
-    if (this.#alarmSources.length === 0 || this.#isStopped) return;
-    const filter = createSubscriptionFilter(this.#alarmSources);
+    if (this.#alarmPatternTexts.length === 0 || this.#isStopped) return;
+    const filter = createSubscriptionFilter(this.#alarmPatternTexts);
     const evaluatedKeys = new Set<string>();
     // The rule adds each key whose alarm evaluates a live event during this round. Such a key needs no backfill.
     state.evaluatedKeys = evaluatedKeys;
     try {
-      for await (const present of this.#eachPresentTopic(this.#alarmSources)) {
-        const { topic, sinceMs, mayReturn } = present;
+      for await (const present of this.#eachPresentTopic(this.#alarmPatternTexts)) {
+        const { topic, sinceMs, mayReconnect } = present;
         const template = this.#toMessage(filter, topic, null);
         // A device that has lost its node may still reconnect, so it is left to the last round.
-        if ((mayReturn === true && !isLast) || !this.#mayNeed(template, sinceMs)) continue;
+        if ((mayReconnect === true && !isLast) || !this.#mayNeedBackfill(template, sinceMs)) continue;
         await this.#evaluate(template, (await present.read()).parts, (key) => state.needsBackfill(key, sinceMs));
       }
     } finally {
@@ -266,7 +269,7 @@ export class PresentState {
    * `sinceMs` is when the current state of the topic began. The key usually follows from the topic alone, so this check
    * avoids reading the values for keys that already have a state or belong to another node.
    */
-  #mayNeed(template: RuleMessage, sinceMs: number | undefined): boolean {
+  #mayNeedBackfill(template: RuleMessage, sinceMs: number | undefined): boolean {
     const { rule, keyed } = this.#deps;
     const key = rule.plan.keyCapture === undefined ? findKey(rule, template) : template.captures[rule.plan.keyCapture];
     return key === undefined || (isStateKey(key) && keyed.state.needsBackfill(key, sinceMs));
@@ -281,7 +284,7 @@ export class PresentState {
     parts: readonly PresentEvent[],
     mayBackfill: (key: string) => boolean,
   ): Promise<void> {
-    const { keyed, facts, rule } = this.#deps;
+    const { keyed, attributes, rule } = this.#deps;
     const begin = (message: RuleMessage): undefined => {
       this.#backfillKey(message, mayBackfill);
     };
@@ -291,7 +294,7 @@ export class PresentState {
       const message = { ...template, ...part };
       // Throws once the outbox is half full, so that the backfill leaves room for live events.
       keyed.state.checkCapacity(0.5);
-      await (facts === undefined ? begin(message) : facts.runOutput(message, begin, () => undefined));
+      await (attributes === undefined ? begin(message) : attributes.runOutput(message, begin, () => undefined));
     }
   }
 

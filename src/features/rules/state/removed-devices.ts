@@ -44,26 +44,26 @@ export class RemovedDevices {
   readonly topics: readonly string[];
   readonly #rule: CompiledRule;
   /** The rule's patterns under `deviceRoots`, by `product/id`, where either part may be `*`. */
-  readonly #byDevice = new Map<string, TopicPattern[]>();
+  readonly #patternsByDevice = new Map<string, TopicPattern[]>();
   readonly #patternCount: number;
   /** True if all patterns of the rule are under `deviceRoots`. */
-  readonly #hasOnlyDevices: boolean;
+  readonly #hasOnlyDevicePatterns: boolean;
 
   constructor(rule: CompiledRule) {
     this.#rule = rule;
     const patterns = rule.plan.alarm === undefined ? [] : rule.from.flatMap((text) => parsePattern(text));
     this.#patternCount = patterns.length;
-    this.#hasOnlyDevices = patterns.every((pattern) => findDeviceName(pattern) !== undefined);
+    this.#hasOnlyDevicePatterns = patterns.every((pattern) => findDeviceName(pattern) !== undefined);
     // A rule that explicitly subscribes to removals handles them itself.
     const subscribesToRemovals = patterns.some(({ text }) => text.endsWith(`/${removalSegment}`));
     for (const pattern of subscribesToRemovals ? [] : patterns) {
       const name = findDeviceName(pattern);
       if (name === undefined) continue;
-      const devicePatterns = this.#byDevice.get(name) ?? [];
+      const devicePatterns = this.#patternsByDevice.get(name) ?? [];
       devicePatterns.push(pattern);
-      this.#byDevice.set(name, devicePatterns);
+      this.#patternsByDevice.set(name, devicePatterns);
     }
-    this.topics = Array.from(this.#byDevice.keys(), (name) => `/device/${name}/${removalSegment}`);
+    this.topics = Array.from(this.#patternsByDevice.keys(), (name) => `/device/${name}/${removalSegment}`);
   }
 
   /** True for a removal that the rule also receives as an event. */
@@ -78,15 +78,15 @@ export class RemovedDevices {
   findKeys(topic: string): readonly string[] {
     const device = topicToSegments(topic).slice(0, 3);
     const [, product = '', id = ''] = device.map((segment) => segmentToText(segment));
-    const [, ofProduct, ofId] = device;
-    const name = `${ofProduct}/${ofId}`;
+    const [, productSegment, idSegment] = device;
+    const name = `${productSegment}/${idSegment}`;
     // Without `each` the rule has one key, which belongs to the device only if all patterns name exactly that device.
     if (this.#rule.each === undefined) {
-      const isOnlyDevice = !name.includes('*') && this.#byDevice.get(name)?.length === this.#patternCount;
+      const isOnlyDevice = !name.includes('*') && this.#patternsByDevice.get(name)?.length === this.#patternCount;
       return isOnlyDevice ? [singleKey] : [];
     }
-    const names = new Set([name, `${ofProduct}/*`, `*/${ofId}`, '*/*']);
-    const patterns = [...names].flatMap((one) => this.#byDevice.get(one) ?? []);
+    const names = new Set([name, `${productSegment}/*`, `*/${idSegment}`, '*/*']);
+    const patterns = [...names].flatMap((one) => this.#patternsByDevice.get(one) ?? []);
     const keys = patterns.flatMap((pattern) => {
       const key = this.#keyOf(pattern, product, id);
       const hasId = key !== undefined && (key.includes(id) || key.includes(topicSegment(id)));
@@ -112,11 +112,11 @@ export class RemovedDevices {
    * rule names one product.
    */
   findDeviceOfKey(key: string): Omit<RemovedDevice, 'topic'> | undefined {
-    const named = Array.from(this.#byDevice.keys(), (name) => name.split('/'));
+    const patternDevices = Array.from(this.#patternsByDevice.keys(), (name) => name.split('/'));
     const [, productPart = '*', idPart = ''] = /^([^/]+)\/(.+)$/s.exec(key) ?? [];
     // Try the key as the id in each pattern, and then as `product/id`. It names a device if exactly one candidate fits.
     const candidates = [
-      ...named.map(([product = '*', id = '*']) => `${product}/${id === '*' ? topicSegment(key) : id}`),
+      ...patternDevices.map(([product = '*', id = '*']) => `${product}/${id === '*' ? topicSegment(key) : id}`),
       `${productPart === '*' ? productPart : topicSegment(productPart)}/${topicSegment(idPart)}`,
     ];
     const found = [...new Set(candidates)].filter((name) =>
@@ -132,9 +132,10 @@ export class RemovedDevices {
    * key that merely looks like a device id.
    */
   findForAlarm({ key, value, tenant }: Alarm, cause: RuleMessage | undefined): string | undefined {
-    const named = findValueDevice(value);
-    if (tenant !== undefined || named !== undefined) return named;
-    const found = this.findDevice({ key, cause }) ?? (this.#hasOnlyDevices ? this.findDeviceOfKey(key) : undefined);
+    const valueDevice = findValueDevice(value);
+    if (tenant !== undefined || valueDevice !== undefined) return valueDevice;
+    const found =
+      this.findDevice({ key, cause }) ?? (this.#hasOnlyDevicePatterns ? this.findDeviceOfKey(key) : undefined);
     return found && `${found.product}/${found.id}`;
   }
 
@@ -143,7 +144,13 @@ export class RemovedDevices {
    * names a device but its topic is not under `/device`, the key must contain the id of that device as one of its
    * `/`-separated parts.
    */
-  findName({ key, cause }: { readonly key: string; readonly cause?: RuleMessage | undefined }): string | undefined {
+  findClusterDeviceName({
+    key,
+    cause,
+  }: {
+    readonly key: string;
+    readonly cause?: RuleMessage | undefined;
+  }): string | undefined {
     const { name: rule, plan } = this.#rule;
     const topicDevice = cause && findTopicDevice(rule, cause.topic);
     const tenant = findTenant(rule) ?? (cause && findEventTenant(plan, cause));
@@ -187,7 +194,7 @@ export function createFinders(
   current: () => RemovedDevices,
 ): Pick<RuleEffects, 'findMute' | 'findDevice'> {
   return {
-    findMute: cluster?.mutes?.finderFor(rule, (state) => current().findName(state)),
+    findMute: cluster?.mutes?.finderFor(rule, (state) => current().findClusterDeviceName(state)),
     findDevice: (alarm, cause) => current().findForAlarm(alarm, cause),
   };
 }

@@ -37,7 +37,7 @@ export interface RuleHost {
   /** Queries the directory for removed devices. If undefined, a rule learns of removals only from their events. */
   readonly findRemovals?: FindRemovals;
   /** Provides device attributes, for rules that read the device of an event. `quota` is set for a tenant's rule. */
-  openFacts?(quota: TenantQuota | undefined): AttributesLease;
+  openAttributes?(quota: TenantQuota | undefined): AttributesLease;
   /**
    * Yields the current state of the topics that match the patterns: device states, latest values and retained messages.
    * If undefined, a rule starts empty.
@@ -57,7 +57,7 @@ export interface RuleHost {
   /** Finds the model of a product by its cluster-wide name, for the titles and units in the reason of an alarm. */
   readonly findModel?: FindModel | undefined;
   /** Writes alarm changes to the device history. If undefined, they are not recorded. */
-  readonly notes?: HistoryNotes;
+  readonly history?: HistoryNotes;
   /** Writes to the log of a device. `device` is the cluster-wide name. */
   readonly logAtDevice?: (device: string, text: string) => void;
   /**
@@ -66,7 +66,7 @@ export interface RuleHost {
    */
   readonly queues?: QueueHost;
   /** The health warnings of the node. If undefined, a rule that fails or runs out of capacity only logs that. */
-  readonly concerns?: Pick<NodeHealth, 'raise' | 'addCheck'>;
+  readonly health?: Pick<NodeHealth, 'raise' | 'addCheck'>;
 }
 
 /** Provides the devices whose reports match topic patterns. Device names are cluster-wide. */
@@ -94,7 +94,7 @@ export interface PresentTopic {
   /** When the state began. Set only for the state of a device. */
   readonly sinceMs?: number;
   /** True if the device has lost its node, and may be about to reconnect. */
-  readonly mayReturn?: boolean;
+  readonly mayReconnect?: boolean;
   /**
    * Reads the value. `whole` is `undefined` if it is unknown. `parts` are the events that it is merged from, newest
    * first.
@@ -118,7 +118,7 @@ export type FindRemovals = (
  */
 export interface RuleCluster {
   /** The states of earlier versions of rules, which are retained for a rollback. Undefined without a data directory. */
-  readonly spared?: RetainedRecords | undefined;
+  readonly retainedRecords?: RetainedRecords | undefined;
   readonly placement: Pick<Placement, 'join' | 'call'>;
   /** Number of slots of each rule. */
   readonly slots: number;
@@ -132,7 +132,7 @@ export interface RuleCluster {
    */
   hasOldNodes?(): boolean;
   /** Sends and serves change queries. If undefined, every event is forwarded to the owner of its key. */
-  readonly questions?: RuleQueries;
+  readonly changeQueries?: RuleQueries;
   /** The mutes of the cluster. If undefined, no alarm is muted. */
   readonly mutes?: Pick<MuteTable, 'finderFor'>;
 }

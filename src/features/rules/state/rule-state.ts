@@ -105,7 +105,7 @@ export class RuleState {
   readonly store: KeyStore;
   readonly outbox: Outbox;
   readonly time: RuleTime;
-  readonly readings: NewestReadings;
+  readonly positions: NewestReadings;
   /**
    * Set during a round of `PresentState`: the keys whose alarm has evaluated an event since the round began, which is
    * newer than the backfill.
@@ -122,7 +122,7 @@ export class RuleState {
   /** When the next delayed write is due, or `Infinity` if none is scheduled. */
   #writeMs = Infinity;
   /** True if a write of the slots with new outputs is scheduled for the end of the turn. */
-  #isCommitScheduled = false;
+  #isOutputWriteScheduled = false;
   /** When the current pause began, or `undefined` if the rule is not paused. */
   #pausedMs: number | undefined;
   /** The output of the event that is being processed, for people who watch the rule live. */
@@ -136,10 +136,10 @@ export class RuleState {
       output: (key, output, isFired) => this.#output(key, output, isFired),
       failed: (error, message) => monitor.outputFailed(error, message),
       count: (event) => void (monitor.counters[event] = (monitor.counters[event] ?? 0) + 1),
-      lacked: (field) => monitor.recordMissingField(field),
-      unjudged: () => monitor.recordUnknownResult(),
-      ignored: (event) => monitor.warnOfIgnoredEvent(event),
-      worked: (event) => {
+      onMissingField: (field) => monitor.recordMissingField(field),
+      onUnknownResult: () => monitor.recordUnknownResult(),
+      onIgnoredEvent: (event) => monitor.warnOfIgnoredEvent(event),
+      onEvaluated: (event) => {
         monitor.recordSuccess(event);
         this.evaluatedKeys?.add(stateKeyOf(event));
       },
@@ -160,8 +160,12 @@ export class RuleState {
       deps.quota ? tenantTurnsOf(deps.clock).toTimedWork(deps.quota.budget.tenant, wake) : wake,
     );
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
-    this.readings = new NewestReadings(plan.name, deps.keysMax, deps.quota);
-    this.outbox = new Outbox({ ...deps, finished: () => this.scheduleWrite(), added: () => this.#scheduleCommit() });
+    this.positions = new NewestReadings(plan.name, deps.keysMax, deps.quota);
+    this.outbox = new Outbox({
+      ...deps,
+      finished: () => this.scheduleWrite(),
+      added: () => this.#scheduleOutputWrite(),
+    });
     this.#timers = new KeyTimers({
       ...deps,
       store: this.store,
@@ -200,7 +204,7 @@ export class RuleState {
 
   /** Returns an owned slot, ready for events. Keys that are still unread are loaded on demand. */
   slot(index: number): OwnedSlot | undefined {
-    if (this.#writeMs === Infinity) this.#followClock();
+    if (this.#writeMs === Infinity) this.#handleClockJump();
     return this.#findLoaded(index);
   }
 
@@ -211,7 +215,7 @@ export class RuleState {
   }
 
   /** Like `slot`, but loads all keys synchronously, however long that takes. */
-  wholeSlot(index: number): OwnedSlot | undefined {
+  fullyLoadedSlot(index: number): OwnedSlot | undefined {
     const slot = this.slot(index);
     if (slot?.isRead === false) this.#readKeys(slot, Infinity);
     return slot;
@@ -256,8 +260,8 @@ export class RuleState {
       monitor.failed(error, event, store.machine.plan.alarm !== undefined);
     }
     if (state !== undefined) {
-      store.onTaken(state, event.value);
-      this.#noteReading(slot, state);
+      store.onEventApplied(state, event.value);
+      this.#cachePosition(slot, state);
       this.#saveIfChanged(slot, state, before);
     }
     this.scheduleWrite();
@@ -306,8 +310,8 @@ export class RuleState {
       if (store.machine.take(state, event, nowMs) === 'out') monitor.fired(this.#lastOutput ?? event);
     } finally {
       scheduler?.close();
-      store.onTaken(state, event.value);
-      this.#noteReading(slot, state);
+      store.onEventApplied(state, event.value);
+      this.#cachePosition(slot, state);
       store.save(slot, state);
       this.scheduleWrite();
       this.writeIfMany();
@@ -316,19 +320,19 @@ export class RuleState {
 
   /**
    * True if a report would change its alarm, but an earlier owner of the key may have evaluated a newer report. The
-   * report must then wait for `recoverReading`.
+   * report must then wait for `recoverPosition`.
    */
-  mustRecoverReading(slot: OwnedSlot, { key, event }: ForwardedEvent): boolean {
+  mustRecoverPosition(slot: OwnedSlot, { key, event }: ForwardedEvent): boolean {
     const { readReports, scheduler, quota } = this.#deps;
     const isOrdered = this.store.machine.plan.ordersReadings && readReports !== undefined;
-    if (!isOrdered || this.readings.isNewest(slot, key) || !event.topic.endsWith(reportEnd)) return false;
+    if (!isOrdered || this.positions.isNewest(slot, key) || !event.topic.endsWith(reportEnd)) return false;
     if (this.hasBacklog) return false;
     const nowMs = this.time.now();
     // An arrival count (index 1) of 0 means that the report passed no gateway, so the latest values cannot order it.
     if ((findOrder(event, nowMs)?.[1] ?? 0) === 0) return false;
     // There is no CPU budget for a dry run, so assume that the report changes the alarm.
     if (scheduler?.mustYield === true || quota?.budget.isLowFor('work') === true) return true;
-    const state = this.#copy(slot, key);
+    const state = this.#copyState(slot, key);
     scheduler?.open();
     const changesAlarm = this.#getDryRun().changesAlarm(state, event, Math.max(nowMs, state.usedMs));
     scheduler?.close();
@@ -336,7 +340,7 @@ export class RuleState {
   }
 
   /** Recovers the position of the newest report of a key from the latest values of its device. Never rejects. */
-  async recoverReading(slot: OwnedSlot, { key, event }: ForwardedEvent): Promise<void> {
+  async recoverPosition(slot: OwnedSlot, { key, event }: ForwardedEvent): Promise<void> {
     const { readReports, isOfKey, clock, scheduler } = this.#deps;
     const pendingReports = Promise.resolve(readReports?.(event.topic));
     const reports = (await endsInTime(clock, recoveryTimeoutMs, pendingReports)) ? await pendingReports : undefined;
@@ -348,10 +352,10 @@ export class RuleState {
     for (const report of reports) {
       const earlier = { ...event, ...report };
       if (isLaterOnConnection(findOrder(earlier, nowMs), eventOrder) || isOfKey?.(earlier, key) === false) continue;
-      found ??= this.#getDryRun().findReading(key, earlier, nowMs);
+      found ??= this.#getDryRun().findEvaluatedPosition(key, earlier, nowMs);
     }
     scheduler?.close();
-    this.readings.adopt(slot, this.#copy(slot, key), found);
+    this.positions.adopt(slot, this.#copyState(slot, key), found);
   }
 
   /**
@@ -363,7 +367,7 @@ export class RuleState {
     // not evaluated here. Evaluating a later report would advance the key's position, and the earlier report would then
     // be dropped as outdated when it is forwarded.
     const changed = new Set<string>();
-    if (this.#writeMs === Infinity) this.#followClock();
+    if (this.#writeMs === Infinity) this.#handleClockJump();
     const nowMs = this.time.now();
     return events.map((forwarded) => {
       const outcome = changed.has(forwarded.key) ? null : this.#evaluateQuery(forwarded, nowMs);
@@ -379,11 +383,11 @@ export class RuleState {
     if (slot === undefined) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.maySkipUseTimeWrite(state, nowMs)) return null;
-    this.#restoreReading(slot, state);
+    this.#restorePosition(slot, state);
     scheduler?.open();
     const outcome = this.#getDryRun().evaluate(state, event, nowMs);
     scheduler?.close();
-    if (outcome !== undefined) this.#noteReading(slot, state);
+    if (outcome !== undefined) this.#cachePosition(slot, state);
     if (outcome !== undefined && state.isStored) slot.queriedMs.set(key, state.usedMs);
     return outcome ?? null;
   }
@@ -412,14 +416,16 @@ export class RuleState {
   }
 
   /**
-   * Stores an output now, and runs it after `waitMs`. `line` identifies the step and its `forEach` item, for which a
+   * Stores an output now, and runs it after `waitMs`. `stepItemId` identifies the step and its `forEach` item, for which a
    * key has at most one delayed output. If the key has moved, its next owner reruns the original output. While the
    * cluster has a node of an earlier release, the output is dropped, because that node would run all actions for its
    * record.
    */
-  delay(key: string, line: string, output: KeyOutput, waitMs: number): void {
+  delay(key: string, stepItemId: string, output: KeyOutput, waitMs: number): void {
     const slot = this.slot(this.#deps.placed.slotOf(key));
-    if (slot !== undefined && this.#effects.mayHold()) this.outbox.delay({ slot, key, line, output }, waitMs);
+    if (slot !== undefined && this.#effects.mayHold()) {
+      this.outbox.delay({ slot, key, line: stepItemId, output }, waitMs);
+    }
     this.scheduleWrite();
   }
 
@@ -507,7 +513,7 @@ export class RuleState {
 
   /** Schedules loading the keys, a few per turn of the event loop. A key that an event needs is loaded earlier. */
   scheduleLoad(): void {
-    NodeTurn.of(this.#deps.clock).load(this.#loadSome);
+    NodeTurn.of(this.#deps.clock).scheduleLoad(this.#loadSome);
   }
 
   /** Adds the latest values that an owner has sent. They are decoded lazily, like keys. */
@@ -547,10 +553,10 @@ export class RuleState {
     const { scheduler, monitor } = this.#deps;
     const hasCapacity = this.store.makeLargeSpace(nowMs);
     const state = this.store.open(slot, key, nowMs);
-    this.#restoreReading(slot, state);
+    this.#restorePosition(slot, state);
     if (hasCapacity) return state;
     scheduler?.open();
-    const grown = this.#getDryRun().findGrown(state, event, Math.max(nowMs, state.usedMs));
+    const grown = this.#getDryRun().findGrownState(state, event, Math.max(nowMs, state.usedMs));
     if (grown === undefined) {
       scheduler?.close();
       return state;
@@ -564,17 +570,17 @@ export class RuleState {
     throw monitor.refuse(key, 'has no memory left for large keys', remedies.large);
   }
 
-  #restoreReading(slot: OwnedSlot, state: KeyState): void {
-    if (this.store.machine.plan.ordersReadings) this.readings.restore(slot, state);
+  #restorePosition(slot: OwnedSlot, state: KeyState): void {
+    if (this.store.machine.plan.ordersReadings) this.positions.restore(slot, state);
   }
 
-  #noteReading(slot: OwnedSlot, state: KeyState): void {
-    if (this.store.machine.plan.ordersReadings) this.readings.note(slot, state);
+  #cachePosition(slot: OwnedSlot, state: KeyState): void {
+    if (this.store.machine.plan.ordersReadings) this.positions.update(slot, state);
   }
 
-  #copy(slot: OwnedSlot, key: string): KeyState {
+  #copyState(slot: OwnedSlot, key: string): KeyState {
     const state = Object.assign(new KeyState(key), this.store.find(slot, key));
-    this.#restoreReading(slot, state);
+    this.#restorePosition(slot, state);
     return state;
   }
 
@@ -592,7 +598,7 @@ export class RuleState {
 
   readonly #loadSome = (bytesMax: number): number => {
     if (this.time.isStopped) return 0;
-    this.#followClock();
+    this.#handleClockJump();
     let bytes = 0;
     for (const slot of this.#deps.slots.values()) {
       if (bytes >= bytesMax) break;
@@ -705,35 +711,35 @@ export class RuleState {
     } catch (error) {
       this.#deps.monitor.outputFailed(error, output);
     }
-    this.#scheduleCommit();
+    this.#scheduleOutputWrite();
   }
 
-  #scheduleCommit(): void {
+  #scheduleOutputWrite(): void {
     const { slots, clock } = this.#deps;
-    if (this.#isCommitScheduled) return;
-    this.#isCommitScheduled = true;
+    if (this.#isOutputWriteScheduled) return;
+    this.#isOutputWriteScheduled = true;
     clock.afterTurn(() => {
-      this.#isCommitScheduled = false;
+      this.#isOutputWriteScheduled = false;
       for (const one of slots.values()) if (one.unconfirmed.length > 0) this.write(one);
     });
   }
 
   /** Shifts all times after a jump of the wall clock, so that the remaining durations stay the same. */
-  #followClock(): void {
-    const stepMs = this.time.adjust();
-    if (stepMs === 0) return;
-    this.#writeMs += stepMs;
-    if (this.#pausedMs !== undefined) this.#pausedMs += stepMs;
+  #handleClockJump(): void {
+    const jumpMs = this.time.adjust();
+    if (jumpMs === 0) return;
+    this.#writeMs += jumpMs;
+    if (this.#pausedMs !== undefined) this.#pausedMs += jumpMs;
     for (const slot of this.#deps.slots.values()) {
-      slot.quietUntilMs += stepMs;
-      this.store.compensateClockJump(slot, stepMs);
+      slot.quietUntilMs += jumpMs;
+      this.store.compensateClockJump(slot, jumpMs);
     }
-    this.reload(this.store.machine.plan, stepMs);
+    this.reload(this.store.machine.plan, jumpMs);
   }
 
   readonly #runDueWork = (bytesMax: number): number => {
     if (this.time.isStopped) return 0;
-    this.#followClock();
+    this.#handleClockJump();
     const nowMs = this.time.now();
     const bytes = this.#timers.fireDue(nowMs, bytesMax);
     if (this.#writeMs <= nowMs) {

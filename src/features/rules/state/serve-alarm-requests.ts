@@ -3,7 +3,7 @@ import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import { toOwnName } from '../../../base/tenant-names.js';
 import { segmentToText } from '../../../base/topic.js';
 import type { RuleRunnerDeps } from '../runner-options.js';
-import { inNameOfAccount, readAlarmRequest, toCheckedRequest } from './alarm-requests.js';
+import { attributeToAccount, readAlarmRequest, toCheckedRequest } from './alarm-requests.js';
 import type { KeyedRule } from './keyed-rule.js';
 
 /**
@@ -18,8 +18,8 @@ export function serveAlarmRequests(
 ): BusSubscription {
   const respond = ({ topic, captures, value, headers }: BusEvent): unknown => {
     const parsed = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
-    // If alarm changes are recorded in the history (`notes`), `by` must name the authenticated account.
-    const request = host?.notes?.isOn === true ? inNameOfAccount(parsed, headers) : parsed;
+    // If alarm changes are recorded in the history (`history`), `by` must name the authenticated account.
+    const request = host?.history?.isOn === true ? attributeToAccount(parsed, headers) : parsed;
     const [action, keyed] = [topic.endsWith('/clear') ? 'clear' : 'acknowledge', findKeyed()] as const;
     if (headers[scopedHeader] === undefined) return keyed?.request(action, request);
     return keyed?.describe(request.key).then((info) => keyed.request(action, toCheckedRequest(request, info?.alarm)));

@@ -24,7 +24,7 @@ export class StoredEvents {
   constructor(deps: Omit<KeyedRuleDeps, 'joins'>, plan: RulePlan) {
     const joins = new RuleJoins(undefined);
     // The sides of a partition only add events, so merging them loses nothing.
-    const role = { name: `rule-steps/${plan.name}`, keepsEvents: true, isLossless: true } as const;
+    const role = { name: `rule-steps/${plan.name}`, storesEvents: true, isLossless: true } as const;
     this.keyed = new KeyedRule({ ...deps, joins: () => joins }, plan, role);
     this.#keys = this.keyed.findSlotKeys();
   }

@@ -55,7 +55,7 @@ export function readHttpTarget(
     const field = hideInErrors(headerValue);
     if (!/^[\w.-]+$/.test(name)) field.refuse('a header name of letters, digits and -', 'another name');
     // `reach` lists the servers that a tenant may call, and is set only for a new rule of a tenant.
-    if (name.toLowerCase() === 'host' && field.scope.secrets.reach !== undefined) {
+    if (name.toLowerCase() === 'host' && field.scope.fileSettings.reach !== undefined) {
       field.refuse('no header host in the rule of a tenant', 'one');
     }
     return [name.toLowerCase(), field.read(headerField)] as const;

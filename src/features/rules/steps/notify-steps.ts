@@ -20,7 +20,7 @@ import type { RuleContext, RuleMessage } from '../api.js';
 type Resend = (event: RuleMessage, text: string, limitKey: string, to?: readonly string[]) => Promise<number>;
 
 /** A running `notify` step. */
-export interface Sender {
+export interface RunningNotifyStep {
   /** Position of the step in its rule. It changes when steps are inserted or removed. */
   readonly path: string;
   readonly name: string | undefined;
@@ -32,7 +32,7 @@ export interface Sender {
   readonly text: string;
   readonly send: Resend;
   /** True if `send` may read this variable of the rule. Only such variables are stored with a queued message. */
-  readonly needs: (variable: string) => boolean;
+  readonly needsVariable: (variable: string) => boolean;
 }
 
 /** One message of a `notify` step. */
@@ -65,12 +65,12 @@ export const chatBytesMax = 2000;
 /** The `notify` steps of one version of a rule, by path. */
 export class NotifySteps {
   readonly messages: StepMessages;
-  readonly senders: Map<string, Sender> = new Map();
+  readonly senders: Map<string, RunningNotifyStep> = new Map();
   /**
    * Index of the steps by mark, built on first use, when all steps are known. A mark that several steps share maps to
    * `undefined`.
    */
-  #byMark: Map<string, Sender | undefined> | undefined;
+  #byMark: Map<string, RunningNotifyStep | undefined> | undefined;
 
   constructor(messages: StepMessages) {
     this.messages = messages;
@@ -96,11 +96,11 @@ export class NotifySteps {
   }
 
   /** Finds the step that wrote a message with these marks. */
-  find(marks: readonly string[]): Sender | undefined {
+  find(marks: readonly string[]): RunningNotifyStep | undefined {
     return marks.map((mark) => this.#findByUniqueMark(mark)).find((sender) => sender !== undefined);
   }
 
-  #findByUniqueMark(mark: string): Sender | undefined {
+  #findByUniqueMark(mark: string): RunningNotifyStep | undefined {
     if (this.#byMark === undefined) {
       this.#byMark = new Map();
       for (const sender of this.senders.values()) {
@@ -119,7 +119,7 @@ export function toHash(text: string): string {
 }
 
 /** Returns all marks of a step, from the most to the least specific, so that one survives most edits of the rule. */
-function toMarks({ path, name, target, text }: Sender): readonly string[] {
+function toMarks({ path, name, target, text }: RunningNotifyStep): readonly string[] {
   const marks = [`${path} ${target} ${text}`, `${target} ${text}`, `to ${target}`, `text ${text}`];
   return name === undefined ? marks : [`name ${name}`, ...marks];
 }

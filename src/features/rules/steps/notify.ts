@@ -94,15 +94,15 @@ class NotifyStep implements RuleNode {
   readonly kind = 'notify';
   readonly #settings: NotifySettings;
   readonly #context: RuleContext;
-  readonly #limit: RepeatLimit | undefined;
+  readonly #repeatLimit: RepeatLimit | undefined;
   readonly #alarms: AlarmMessages | undefined;
-  readonly #messages: StepMessages | undefined;
+  readonly #unsentQueue: StepMessages | undefined;
 
   constructor(settings: NotifySettings, context: RuleContext) {
     const steps = NotifySteps.of(context);
     [this.#settings, this.#context] = [settings, context];
-    [this.#alarms, this.#messages] = [AlarmMessages.of(context), steps?.messages];
-    this.#limit = settings.everyMs === undefined ? undefined : new RepeatLimit(context, settings.everyMs);
+    [this.#alarms, this.#unsentQueue] = [AlarmMessages.of(context), steps?.messages];
+    this.#repeatLimit = settings.everyMs === undefined ? undefined : new RepeatLimit(context, settings.everyMs);
     const [{ step: path = '' }, { sending, ...hashes }] = [context, settings.source];
     const name = readField(context, 'stepName');
     // Register with the rule's queue of unsent messages, which calls `send` to retry one. The hashes let the queue find
@@ -113,7 +113,7 @@ class NotifyStep implements RuleNode {
       name: typeof name === 'string' ? name : undefined,
       send: (event, text, key, to) =>
         this.#withinLimit(key, async () => void (await settings.send(context, event, text, to))),
-      needs: (variable) => ['key', 'item', 'alarm'].includes(variable) || sending.includes(variable),
+      needsVariable: (variable) => ['key', 'item', 'alarm'].includes(variable) || sending.includes(variable),
     });
   }
 
@@ -137,17 +137,19 @@ class NotifyStep implements RuleNode {
     // The repeat limit has suppressed the message. If the limit applies to this alarm alone, the message returns to
     // this step later. Otherwise it waits in the rule's queue, to be joined with those of other alarms.
     if (!this.#isLimitKeyShared(key, message)) alarms?.delay(context, message, waitMs);
-    else if (alarms?.isCurrent(message) === true) await this.#messages?.hold(this.#toStepMessage(message, key), waitMs);
+    else if (alarms?.isCurrent(message) === true) {
+      await this.#unsentQueue?.hold(this.#toStepMessage(message, key), waitMs);
+    }
   }
 
   #findLimitKey(message: RuleMessage): string | undefined {
     const { key } = this.#settings;
-    return this.#limit && toJson(key === undefined ? defaultKey(this.#context, message) : key(message));
+    return this.#repeatLimit && toJson(key === undefined ? defaultKey(this.#context, message) : key(message));
   }
 
   /** Calls `send` if the repeat limit allows it, and then resolves with 0. Otherwise resolves with the time to wait. */
   #withinLimit(key: string, send: () => Promise<void>): Promise<number> {
-    return this.#limit?.run(key, send) ?? send().then(() => 0);
+    return this.#repeatLimit?.run(key, send) ?? send().then(() => 0);
   }
 
   /**
@@ -160,16 +162,18 @@ class NotifyStep implements RuleNode {
   #attempt(stepMessage: StepMessage): Promise<void> {
     const { event, text } = stepMessage;
     return this.#settings.send(this.#context, event, text).then(
-      () => this.#messages?.sent(stepMessage, this.#settings.isReceiver === true),
+      () => this.#unsentQueue?.sent(stepMessage, this.#settings.isReceiver === true),
       async (thrown: unknown) => {
         const error = ClusterError.from(thrown, 'unavailable');
         // A permanent error (`isFinal`) normally ends the attempts. The exception is a mail that was accepted for some
         // addresses and temporarily rejected for others (`readDeferred`). The queue retries only the rejected
         // addresses, whereas the rule's `retry` would send the mail to everybody again.
-        const isLast =
+        const isLastAttempt =
           (isFinal(error) && readDeferred(error) === undefined) || readField(this.#context, 'attempts') === 1;
         // If the rule's `retry` is about to make another attempt, the queue must not retry as well.
-        if (isLast || isFinal(error) || !hasRetry(event)) await this.#messages?.failed(stepMessage, error, isLast);
+        if (isLastAttempt || isFinal(error) || !hasRetry(event)) {
+          await this.#unsentQueue?.failed(stepMessage, error, isLastAttempt);
+        }
         throw thrown;
       },
     );
@@ -189,7 +193,7 @@ class NotifyStep implements RuleNode {
   }
 }
 
-type NotifyMap = FileMap<typeof notifyFields.shape>;
+type NotifyFields = FileMap<typeof notifyFields.shape>;
 
 /**
  * The default key of the repeat limit. It includes `active` and `severity`, so that the message that an alarm was
@@ -210,7 +214,7 @@ function toReceiver(name: string): Target {
   };
 }
 
-function readWebhook(fields: NotifyMap): Target {
+function readWebhook(fields: NotifyFields): Target {
   const target = {
     ...readHttpTarget(fields, 'webhook'),
     method: 'POST',
@@ -230,7 +234,7 @@ function readWebhook(fields: NotifyMap): Target {
   return { send, addressOf, bytesMax: chatBytesMax };
 }
 
-function readMail(field: FileField, notifyMap: NotifyMap): Target {
+function readMail(field: FileField, stepFields: NotifyFields): Target {
   const fields = field.open(mailFields);
   const [server, user, password] = [fields.get('server'), fields.get('user'), fields.get('password')];
   // `outline` is the string as written, with `secretMark` in place of each secret. A leading secret is assumed to
@@ -241,8 +245,8 @@ function readMail(field: FileField, notifyMap: NotifyMap): Target {
   } else checkServer(fields.required('server'), server.outline);
   const from = readAddress(fields.required('from'));
   const to = fields.required('to').items(expectedOf(mailFields.shape.to)).map(readAddress);
-  const [subject, timeoutMs] = [notifyMap.get('subject'), notifyMap.get('timeoutMs')];
-  const tls = readStepTls(notifyMap.optional('tls'));
+  const [subject, timeoutMs] = [stepFields.get('subject'), stepFields.get('timeoutMs')];
+  const tls = readStepTls(stepFields.optional('tls'));
   const send: Target['send'] = async (context, message, text, onlyAddresses) => {
     const services = servicesOf(context);
     const secrets = new UsedSecrets(services);

@@ -15,7 +15,7 @@ export const stream: RuleStep<Target> = {
   read: (field: FileField) => toTarget(field.read(actionFields.stream)),
   compile: ({ name, topic }, context) => {
     const services = servicesOf(context);
-    return createSender(
+    return createQueueStep(
       { kind: 'stream', name },
       (message) => toOutput(context, message, topic(message)),
       (output) => services.append(name, output),
@@ -28,7 +28,7 @@ export const bridge: RuleStep<Target> = {
   read: (field: FileField) => toTarget(field.read(actionFields.bridge)),
   compile: ({ name, topic }, context) => {
     const services = servicesOf(context);
-    return createSender(
+    return createQueueStep(
       { kind: 'bridge', name },
       (message) => toOutput(context, message, topic(message)),
       // `isKept` makes the bridge confirm only after it has stored the event, whatever its `ack` setting is.
@@ -43,7 +43,7 @@ export const bridge: RuleStep<Target> = {
  * A rule that must not lose its outputs, for example with replication, attaches an `OutputTracker` to the message. The
  * tracker repeats the send until the stream or bridge has stored the event. `mustStore` is true for such a message.
  */
-function createSender(
+function createQueueStep(
   target: StepTarget,
   outputOf: (message: RuleMessage) => RuleOutput,
   send: (output: RuleOutput, mustStore: boolean) => Promise<unknown>,

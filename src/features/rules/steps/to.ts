@@ -16,7 +16,10 @@ export const to: RuleStep<RuleValue<string>> = {
     // A tenant must not forge the events with which nodes announce what has happened to devices and clients. Only a
     // rule that a tenant is submitting has `reach` (the servers that it may contact), so the operator's rules and rules
     // that are already stored are not checked.
-    if (field.scope.secrets.reach !== undefined && isNodeStatusTopic(topic.startsWith('/') ? topic : `/${topic}`)) {
+    if (
+      field.scope.fileSettings.reach !== undefined &&
+      isNodeStatusTopic(topic.startsWith('/') ? topic : `/${topic}`)
+    ) {
       field.refuse('another topic, because only nodes say what has happened to a device or a client', topic);
     }
     return field.read(actionFields.to);

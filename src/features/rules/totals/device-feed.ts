@@ -4,7 +4,7 @@ import { readField } from '../../../base/errors.js';
 import { toClusterName } from '../../../base/tenant-names.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceInfo } from '../../devices/api.js';
-import { eachSelected, findStateName, readLatest } from '../../devices/api/device-attributes.js';
+import { eachPageOfDevices, findStateName, readLatest } from '../../devices/api/device-attributes.js';
 import { refToName } from '../../devices/api/device-names.js';
 import { findProducts, findVisibleDevice } from '../attributes/device-topics.js';
 import { reportEnd } from '../attributes/attribute-names.js';
@@ -61,7 +61,7 @@ export function createDeviceFeed(node: HostNode, tenant: string | undefined): De
       const products = findProducts(createSubscriptionFilter(patterns).patterns);
       const selectors = products?.map((product) => refToName({ product, id: '*' })) ?? ['*'];
       const [scope, isSelected] = [selectors.map((selector) => toClusterName(tenant, selector)), toFilter(patterns)];
-      for await (const page of eachSelected(node, scope, pageLength)) yield page.filter(isSelected);
+      for await (const page of eachPageOfDevices(node, scope, pageLength)) yield page.filter(isSelected);
     },
     read: (device) => readLatest(node, device),
   };

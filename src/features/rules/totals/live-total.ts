@@ -87,16 +87,16 @@ export class LiveTotal {
   #cancelTick: CancelTimer | undefined;
   #cancelRead: CancelTimer | undefined;
   /** Monotonic time for which the next full read is scheduled, or `Infinity` if none is. */
-  #readAt = Infinity;
+  #nextReadAt = Infinity;
   /** Monotonic time at which the last full read ended. */
   #readEndMs = -Infinity;
   /** Shortest delay of the next read that `#markStale` has requested during the current read, or `Infinity`. */
-  #resyncDelayMs = Infinity;
+  #requestedRereadDelayMs = Infinity;
   /**
    * Devices that changed since the current full read began, so that their cached entry is newer than the listing.
    * Undefined if no read is running.
    */
-  #changed: Set<string> | undefined;
+  #changedDuringRead: Set<string> | undefined;
   /** True if a change may have been missed since the last full read began. Initially true. */
   #mayBeStale = true;
   /** True once a full read has succeeded. Before that, every total would be too low. */
@@ -113,7 +113,7 @@ export class LiveTotal {
     this.#deps = deps;
     this.#version = version;
     this.#table = new TotalTable(total, (bytes) => this.#chargeBytes(bytes));
-    const [onLoss, onMembers] = [(): void => this.#markStale('loss'), (): void => this.#markStale('members')];
+    const [onLoss, onSubscribeFailed] = [(): void => this.#markStale('loss'), (): void => this.#markStale('members')];
     const options = { id: `rule ${rule.name} total`, onGap: onLoss, onDropped: onLoss };
     // Subscribe to the reports of the selected devices, and to the events that announce their removal.
     const topics = total.from.flatMap((text) => [text, text.replace(reportEnd, removalSuffix)]);
@@ -124,8 +124,8 @@ export class LiveTotal {
       (cause) => this.#markStale(cause),
     );
     this.#subscriptions = [events, changes];
-    this.#ready = Promise.all([events.ready({ scope: 'cluster' }).catch(onMembers), changes.ready]);
-    void this.#read();
+    this.#ready = Promise.all([events.ready({ scope: 'cluster' }).catch(onSubscribeFailed), changes.ready]);
+    void this.#runFullRead();
     this.#scheduleTick(0);
   }
 
@@ -179,7 +179,7 @@ export class LiveTotal {
       const order = findOrder({ topic, value, headers }, this.#deps.clock.wallMs());
       if (topic.endsWith(reportEnd)) return this.#table.addReport(device, value, timeMs, order);
       // Any other subscribed topic announces the removal of the device.
-      this.#changed?.add(device);
+      this.#changedDuringRead?.add(device);
       this.#table.remove(device, timeMs);
     } catch (error) {
       this.#reportError(error, { topic, value, headers, source, captures: {} });
@@ -188,7 +188,7 @@ export class LiveTotal {
 
   #onChange({ device, labels = {} }: ListedDevice): void {
     try {
-      this.#changed?.add(device);
+      this.#changedDuringRead?.add(device);
       this.#table.setLabels(device, labels);
     } catch (error) {
       this.#reportError(error);
@@ -208,26 +208,32 @@ export class LiveTotal {
    */
   #markStale(cause: 'loss' | 'members'): void {
     this.#mayBeStale = true;
-    const pauseMs = cause === 'loss' ? rereadDelaysMs.settled : rereadDelaysMs.doubt;
-    if (this.#changed !== undefined) this.#resyncDelayMs = Math.min(this.#resyncDelayMs, pauseMs);
-    else this.#scheduleRead(Math.max(rereadDelaysMs.doubt, this.#readEndMs + pauseMs - this.#deps.clock.now()));
+    const readGapMs = cause === 'loss' ? rereadDelaysMs.settled : rereadDelaysMs.doubt;
+    if (this.#changedDuringRead !== undefined) {
+      this.#requestedRereadDelayMs = Math.min(this.#requestedRereadDelayMs, readGapMs);
+    } else this.#scheduleRead(Math.max(rereadDelaysMs.doubt, this.#readEndMs + readGapMs - this.#deps.clock.now()));
   }
 
   /** Schedules a full read, unless one is already scheduled for an earlier time. */
   #scheduleRead(waitMs: number): void {
     const { clock } = this.#deps;
     const at = after(clock.now(), waitMs);
-    if (this.#isStopped || at >= this.#readAt) return;
+    if (this.#isStopped || at >= this.#nextReadAt) return;
     this.#cancelRead?.();
-    this.#readAt = at;
-    this.#cancelRead = clock.setTimer(at, () => void this.#read());
+    this.#nextReadAt = at;
+    this.#cancelRead = clock.setTimer(at, () => void this.#runFullRead());
   }
 
-  async #read(): Promise<void> {
+  async #runFullRead(): Promise<void> {
     const { logger } = this.#deps;
     const changed = new Set<string>();
     let nextMs = this.#mayBeStale ? rereadDelaysMs.settled : rereadDelaysMs.trust;
-    [this.#changed, this.#mayBeStale, this.#readAt, this.#resyncDelayMs] = [changed, false, Infinity, Infinity];
+    [this.#changedDuringRead, this.#mayBeStale, this.#nextReadAt, this.#requestedRereadDelayMs] = [
+      changed,
+      false,
+      Infinity,
+      Infinity,
+    ];
     try {
       await this.#ready;
       // `outsideCalls` keeps the read from inheriting the deadline of the call that started the rule.
@@ -240,8 +246,8 @@ export class LiveTotal {
       if (this.#failureCount > quietFailuresMax) this.#reportError(new ClusterError('unavailable', text));
       else logger.debug('a total could not read the directory', { rule: this.#version.rule.name, error });
     }
-    [this.#changed, this.#readEndMs] = [undefined, this.#deps.clock.now()];
-    this.#scheduleRead(Math.min(nextMs, this.#resyncDelayMs));
+    [this.#changedDuringRead, this.#readEndMs] = [undefined, this.#deps.clock.now()];
+    this.#scheduleRead(Math.min(nextMs, this.#requestedRereadDelayMs));
   }
 
   async #readAll(changed: ReadonlySet<string>): Promise<void> {
@@ -251,14 +257,14 @@ export class LiveTotal {
     for await (const page of devices.list(from)) {
       if (this.#isStopped) return;
       for (const { device } of page) listed.add(device);
-      await Promise.all(page.map((device) => this.#readOne(device, changed)));
+      await Promise.all(page.map((device) => this.#readDevice(device, changed)));
     }
     const isListed = (device: string): boolean => listed.has(device) || changed.has(device);
     // Drop the devices that no longer exist, and unlisted ones whose values are too old to count.
     await finishWithPauses(this.#table.prune(isListed, clock.wallMs() - toForgottenMs(maxAgeMs)), createYield(clock));
   }
 
-  async #readOne({ device, labels = {} }: ListedDevice, changed: ReadonlySet<string>): Promise<void> {
+  async #readDevice({ device, labels = {} }: ListedDevice, changed: ReadonlySet<string>): Promise<void> {
     const requestedMs = this.#deps.clock.wallMs();
     const { properties, timesMs, orders } = await this.#deps.devices.read(device);
     const applyOrReport = (change: () => void): void => {
@@ -281,16 +287,16 @@ export class LiveTotal {
 
   /**
    * Schedules the next tick at a multiple of `everyMs` on the wall clock, so that the timestamps stay the same when a
-   * key moves to another node. `lastMs` is the time of the previous tick, or 0 if there was none. If the timer of that
-   * tick fired early, the next multiple is still `lastMs`, and is skipped so that the tick does not run twice.
+   * key moves to another node. `previousTickMs` is the time of the previous tick, or 0 if there was none. If the timer of that
+   * tick fired early, the next multiple is still `previousTickMs`, and is skipped so that the tick does not run twice.
    */
-  #scheduleTick(lastMs: number): void {
+  #scheduleTick(previousTickMs: number): void {
     const { clock } = this.#deps;
     const version = this.#version;
     const { everyMs } = version.total;
     const nowMs = clock.wallMs();
     const nextMs = nowMs - (nowMs % everyMs) + everyMs;
-    const timeMs = nextMs === lastMs ? nextMs + everyMs : nextMs;
+    const timeMs = nextMs === previousTickMs ? nextMs + everyMs : nextMs;
     this.#cancelTick?.();
     if (this.#isStopped) return;
     this.#cancelTick = clock.setTimer(after(clock.now(), timeMs - nowMs), () => {

@@ -40,16 +40,16 @@ interface DeviceRow {
    * The latest value of each path with its time, flattened to save memory: `[time0, value0, time1, value1, ...]`. A
    * missing value is NaN.
    */
-  readonly numbers: number[];
+  readonly timesAndValues: number[];
   /**
    * For each path, the position of the report that last set it among the reports of the device. A report that arrives
    * after a newer one is recognized by it, and ignored.
    */
-  readonly orders: (ReportOrder | undefined)[];
+  readonly reportOrders: (ReportOrder | undefined)[];
 }
 
 /** Units of work between two yields to the event loop. They amount to a few milliseconds. */
-const stepsPerSlice = 20_000;
+const workPerSlice = 20_000;
 /**
  * Minimum time for which a key still gets totals after losing its last device. Its sum must be emitted as 0 at least
  * once. This time is longer than a failover, so that this also happens if the node that emits the key's totals fails
@@ -81,7 +81,7 @@ export class TotalTable {
   /** Time at which each key last had a device. */
   readonly #lastDeviceMs = new Map<string, number>();
   /** First segment of each path, which is the name of a property. */
-  readonly #roots: readonly string[];
+  readonly #rootProperties: readonly string[];
   /**
    * True if keys are qualified by tenant. Each tenant chooses its own labels, so a total over several tenants must
    * separate their keys.
@@ -92,7 +92,7 @@ export class TotalTable {
   /** @param onBytes - Called with each change in the table's memory use. It may throw to refuse a new device. */
   constructor(input: TotalInput, onBytes: (bytes: number) => void) {
     this.#input = input;
-    this.#roots = input.paths.map(({ path }) => path.split('.', 1)[0] ?? path);
+    this.#rootProperties = input.paths.map(({ path }) => path.split('.', 1)[0] ?? path);
     this.#qualifiesKeys = spansTenants(input.from);
     this.#onBytes = onBytes;
   }
@@ -103,7 +103,7 @@ export class TotalTable {
    */
   addReport(device: string, report: unknown, timeMs: number, order?: ReportOrder): void {
     const properties = findGoodValues(report) ?? {};
-    const { numbers, orders, removedMs } = this.#getOrCreate(device);
+    const { timesAndValues: numbers, reportOrders: orders, removedMs } = this.#getOrCreate(device);
     if (timeMs <= removedMs) return;
     let invalidPath: string | undefined;
     for (const [index, { path, needsNumber }] of this.#input.paths.entries()) {
@@ -141,9 +141,9 @@ export class TotalTable {
    */
   remove(device: string, timeMs: number): void {
     const row = this.#getOrCreate(device);
-    for (let at = 1; at < row.numbers.length; at += 2) row.numbers[at] = Number.NaN;
+    for (let at = 1; at < row.timesAndValues.length; at += 2) row.timesAndValues[at] = Number.NaN;
     row.removedMs = timeMs;
-    row.orders.fill(undefined);
+    row.reportOrders.fill(undefined);
     row.isListed = true;
   }
 
@@ -152,14 +152,14 @@ export class TotalTable {
    * older than `beforeMs`.
    */
   *prune(isListed: (device: string) => boolean, beforeMs: number): Sliced<void> {
-    const isSliceFull = countSteps(stepsPerSlice);
+    const isSliceFull = countSteps(workPerSlice);
     for (const [device, row] of this.#rows) {
-      const isOld = row.numbers.every((timeMs, at) => at % 2 === 1 || timeMs < beforeMs);
+      const isOld = row.timesAndValues.every((timeMs, at) => at % 2 === 1 || timeMs < beforeMs);
       if (row.isListed ? !isListed(device) : isOld) {
         this.#rows.delete(device);
         this.#onBytes(-this.#estimateBytes(device));
       }
-      if (isSliceFull(row.numbers.length)) yield;
+      if (isSliceFull(row.timesAndValues.length)) yield;
     }
   }
 
@@ -168,17 +168,17 @@ export class TotalTable {
    * lost its last device.
    */
   *sum({ results, maxAgeMs, everyMs }: TotalPlan, nowMs: number, requiredKeys: Iterable<string> = []): Sliced<Totals> {
-    const isSliceFull = countSteps(stepsPerSlice);
+    const isSliceFull = countSteps(workPerSlice);
     // The accumulators (*cells*) of each key, with four numbers per path: `[count0, sum0, min0, max0, count1, ...]`.
     // `fresh` omits expired values, and `all` includes them.
     const cells = new Map<string, { readonly fresh: number[]; readonly all: number[] }>();
-    const createCells = (): number[] => this.#roots.flatMap(() => [0, 0, Infinity, -Infinity]);
+    const createCells = (): number[] => this.#rootProperties.flatMap(() => [0, 0, Infinity, -Infinity]);
     const getOrCreateCells = (key: string) => {
       const keyCells = cells.get(key) ?? { fresh: createCells(), all: createCells() };
       cells.set(key, keyCells);
       return keyCells;
     };
-    for (const { key, numbers, removedMs } of this.#rows.values()) {
+    for (const { key, timesAndValues: numbers, removedMs } of this.#rows.values()) {
       // A removed device counts again only if it has sent a value since. The times are at the even indexes.
       const isRemoved = removedMs > -Infinity && numbers.every((timeMs, at) => at % 2 === 1 || timeMs <= removedMs);
       if (key !== undefined && !isRemoved) {
@@ -209,7 +209,7 @@ export class TotalTable {
    * True if a report sets this path. A report that has the root property but not the nested field clears that field.
    */
   #setsPath(properties: object, value: unknown, index: number): boolean {
-    return value !== null || Object.hasOwn(properties, this.#roots[index] ?? '');
+    return value !== null || Object.hasOwn(properties, this.#rootProperties[index] ?? '');
   }
 
   #getOrCreate(device: string): DeviceRow {
@@ -217,15 +217,18 @@ export class TotalTable {
     if (existing !== undefined) return existing;
     this.#onBytes(this.#estimateBytes(device));
     const key = this.#input.label === undefined ? singleKey : undefined;
-    const [numbers, orders] = [this.#roots.flatMap(() => [0, Number.NaN]), this.#roots.map(() => undefined)];
-    const row = { key, isListed: false, removedMs: -Infinity, numbers, orders };
+    const [numbers, orders] = [
+      this.#rootProperties.flatMap(() => [0, Number.NaN]),
+      this.#rootProperties.map(() => undefined),
+    ];
+    const row = { key, isListed: false, removedMs: -Infinity, timesAndValues: numbers, reportOrders: orders };
     this.#rows.set(device, row);
     return row;
   }
 
   /** Estimated heap size of a device's row, in bytes. */
   #estimateBytes(device: string): number {
-    return 350 + 2 * device.length + 80 * this.#roots.length;
+    return 350 + 2 * device.length + 80 * this.#rootProperties.length;
   }
 }
 

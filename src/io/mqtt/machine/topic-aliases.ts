@@ -5,7 +5,7 @@ export interface AliasCapacity {
   /**
    * Reserves `bytes`, or releases them if negative. Returns false, and reserves nothing, if the budget is exhausted.
    */
-  keep(bytes: number): boolean;
+  tryRetain(bytes: number): boolean;
 }
 
 /** The topic aliases that a client has set on this connection (MQTT 5, 3.3.2.3.4). */
@@ -32,7 +32,7 @@ export class IncomingAliases {
     if (topicAlias === undefined) return topic === '' ? 'unknown' : { topic };
     if (topicAlias === 0 || topicAlias > this.#aliasMax) return 'alias';
     if (topic !== '') {
-      if (!this.#capacity.keep(estimateAliasBytes(topic) - estimateAliasBytes(this.#topics?.get(topicAlias)))) {
+      if (!this.#capacity.tryRetain(estimateAliasBytes(topic) - estimateAliasBytes(this.#topics?.get(topicAlias)))) {
         return 'full';
       }
       (this.#topics ??= new Map()).set(topicAlias, topic);
@@ -65,7 +65,7 @@ export class OutgoingAliases {
     const existingAlias = this.#aliases.get(topic);
     if (existingAlias !== undefined) return { alias: existingAlias, isKnown: true };
     if (this.#aliases.size >= this.#aliasMax || topic.length < aliasedTopicLengthMin) return undefined;
-    if (!this.#capacity.keep(estimateAliasBytes(topic))) return undefined;
+    if (!this.#capacity.tryRetain(estimateAliasBytes(topic))) return undefined;
     const alias = this.#aliases.size + 1;
     this.#aliases.set(topic, alias);
     return { alias, isKnown: false };
@@ -77,7 +77,7 @@ export class OutgoingAliases {
     // Only the newest alias can be withdrawn, because the next number is derived from the size of the map.
     if (alias !== this.#aliases.size) return;
     this.#aliases.delete(topic);
-    this.#capacity.keep(-estimateAliasBytes(topic));
+    this.#capacity.tryRetain(-estimateAliasBytes(topic));
   }
 }
 

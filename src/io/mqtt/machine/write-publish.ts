@@ -20,7 +20,7 @@ export interface PublishFields {
   /**
    * Properties for this subscriber only: subscription identifiers, a topic alias, and the remaining expiry interval.
    */
-  readonly own: Properties | undefined;
+  readonly subscriberProperties: Properties | undefined;
   /** True if the topic is omitted because the client already knows its alias. */
   readonly omitTopic: boolean;
 }
@@ -30,7 +30,7 @@ export interface PublishFields {
  * as is. Otherwise the template is copied, and its first byte and packet identifier are patched.
  */
 export function writePublish(level: MqttLevel, message: Message, fields: PublishFields): Uint8Array {
-  const { qos, packetId, own: subscriberProperties, omitTopic } = fields;
+  const { qos, packetId, subscriberProperties, omitTopic } = fields;
   const head = toHead(fields);
   const { templates } = message;
   if (templates === undefined || subscriberProperties !== undefined || omitTopic) {
@@ -74,7 +74,7 @@ export function splitPublish(
 ): readonly [Uint8Array, Uint8Array] | undefined {
   const { templates, payload, propertyBytes } = original;
   if (templates === undefined || payload.length + propertyBytes < sharedBytesMin) return undefined;
-  const { qos, packetId, own: subscriberProperties, omitTopic } = fields;
+  const { qos, packetId, subscriberProperties, omitTopic } = fields;
   const head = toHead(fields);
   if (message !== original || subscriberProperties !== undefined || omitTopic) {
     const prefix = build(level, message, {

@@ -15,7 +15,7 @@ export const closingBytes: number = batchHeaderBytes + 8;
 export interface Closing {
   readonly first: number;
   readonly next: number;
-  readonly life: number;
+  readonly generation: number;
   readonly term: number;
   readonly timeMs: number;
 }
@@ -31,7 +31,7 @@ export function encodeClosing(closing: Closing, seed: number, checksum: Checksum
   header.kind = batchKinds.closed;
   header.bodyBytes = closingBytes - batchHeaderBytes;
   header.first = closing.next;
-  header.life = closing.life;
+  header.generation = closing.generation;
   header.term = closing.term;
   header.timeMs = closing.timeMs;
   header.bodyChecksum = checksum(bytes.subarray(batchHeaderBytes));
@@ -49,7 +49,7 @@ export function readClosing(bytes: Uint8Array, seed: number, checksum: Checksum)
   return {
     first: getU64(view, batchHeaderBytes),
     next: header.first,
-    life: header.life,
+    generation: header.generation,
     term: header.term,
     timeMs: header.timeMs,
   };

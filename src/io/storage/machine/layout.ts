@@ -119,7 +119,7 @@ export class BatchHeader {
   first = 0;
   timeMs = 0;
   count = 0;
-  life = 0;
+  generation = 0;
   term = 0;
   kind = 0;
   flags = 0;
@@ -142,7 +142,7 @@ export class BatchHeader {
     setU64(view, at + 8, this.first);
     setU64(view, at + 16, this.timeMs);
     view.setUint32(at + 24, this.count, true);
-    view.setUint32(at + 28, this.life, true);
+    view.setUint32(at + 28, this.generation, true);
     view.setUint32(at + 32, this.term, true);
     view.setUint8(at + 36, this.kind);
     // Compression: none.
@@ -163,7 +163,7 @@ export class BatchHeader {
     this.first = getU64(view, at + 8);
     this.timeMs = getU64(view, at + 16);
     this.count = view.getUint32(at + 24, true);
-    this.life = view.getUint32(at + 28, true);
+    this.generation = view.getUint32(at + 28, true);
     this.term = view.getUint32(at + 32, true);
     this.kind = view.getUint8(at + 36);
     this.flags = view.getUint16(at + 38, true);

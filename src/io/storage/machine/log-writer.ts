@@ -1,6 +1,6 @@
 import { invariant, must } from '../../../base/assert.js';
 import { ClusterError, type ErrorCode } from '../../../base/errors.js';
-import { lagMsMax } from '../../../base/time/clock-check.js';
+import { timestampSkewMsMax } from '../../../base/time/clock-check.js';
 import type { Durability, LogRecord, NewBatch } from '../log.js';
 import { batchHeaderBytes, type Checksum } from './layout.js';
 import { PendingBatch } from './pending-batch.js';
@@ -42,7 +42,7 @@ export interface WriterStart {
   readonly id: string;
   readonly next: number;
   /** A new generation, which no record of this log has. */
-  readonly life: number;
+  readonly generation: number;
   readonly term: number;
   readonly timeMs: number;
   /** The segment to append to. If undefined, the first write creates one. */
@@ -87,19 +87,19 @@ export class LogWriter {
   /** The batch that new records are added to. It is not in `#queue` yet. */
   #currentBatch: PendingBatch | undefined;
   /** Buffer size for the next batch, adapted to the recent volume. */
-  #openBytes = 1024;
+  #batchBufferBytes = 1024;
   /**
    * The write of records that nobody waits for can be deferred, so that many of them share one write. Batches from this
-   * sequence on are not written until `endTurn` is called, even if the disk is idle. `Infinity` if nothing is deferred.
+   * sequence on are not written until `flush` is called, even if the disk is idle. `Infinity` if nothing is deferred.
    */
-  #heldFrom = Infinity;
+  #deferredFrom = Infinity;
   #segment: WriterSegment | undefined;
   /** A segment that `endSegment` has ended early. It is treated as full. */
   #segmentEndedEarly: WriterSegment | undefined;
   /** `requestSync` has requested a sync of all records before this sequence. */
   #syncRequestedNext = 0;
   /** True if the pending sync has already waited once for a write in flight. */
-  #isSyncDeferred = false;
+  #hasSyncWaitedForWrite = false;
   #generation: number;
   /** First sequence of the current generation, or 0 if the generation is already durable. */
   #generationFirst: number;
@@ -124,7 +124,7 @@ export class LogWriter {
    * True if the next segment supersedes records that may be in a file but were not stored. It is then created as a
    * draft.
    */
-  #mustReplace = false;
+  #isNextSegmentDraft = false;
   /** Number of recoveries since the last successful sync. */
   #failures = 0;
   #refusal: DiskErrorCode | undefined;
@@ -135,7 +135,7 @@ export class LogWriter {
     this.#checksum = checksum;
     this.#syncs = new SyncPlan(start.next);
     this.#segment = start.segment;
-    this.#generation = start.life;
+    this.#generation = start.generation;
     this.#generationFirst = start.next;
     this.#term = start.term;
     this.#timeMs = start.timeMs;
@@ -170,7 +170,7 @@ export class LogWriter {
   /** All records before this sequence survive a crash of the process. */
   get writtenNext(): number {
     // A draft has no effect until it is synced and renamed, so only synced records count until then.
-    return this.#segment?.replaces === true ? this.#syncs.syncedNext : this.#writtenNext;
+    return this.#segment?.isDraft === true ? this.#syncs.syncedNext : this.#writtenNext;
   }
 
   /** All records before this sequence survive a power failure. */
@@ -202,24 +202,24 @@ export class LogWriter {
 
   /** True while writes are deferred. */
   get isHolding(): boolean {
-    return this.#heldFrom !== Infinity;
+    return this.#deferredFrom !== Infinity;
   }
 
   /** Whether further records may be deferred. False once enough bytes are queued to justify a write. */
   get mayHold(): boolean {
-    return this.#waitingBytes < heldBytesMax;
+    return this.#waitingBytes < deferredBytesMax;
   }
 
   /**
-   * Defers the write of all records from the next one on, until the driver calls `endTurn`. That may be many event loop
+   * Defers the write of all records from the next one on, until the driver calls `flush`. That may be many event loop
    * turns later.
    */
-  hold(): void {
-    this.#heldFrom = Math.min(this.#heldFrom, this.#next);
+  deferWrites(): void {
+    this.#deferredFrom = Math.min(this.#deferredFrom, this.#next);
   }
 
   /** Returns the first unstored record that was appended at `wallMs` or later, or `next` if there is none. */
-  findWaiting(wallMs: number): number {
+  findUnstoredByTime(wallMs: number): number {
     const first = this.#queue.find(({ timeMs }) => timeMs >= wallMs)?.first;
     return (
       first ??
@@ -266,8 +266,8 @@ export class LogWriter {
   }
 
   /** Closes the open batch, and writes everything that was appended, including deferred records. */
-  endTurn(out: WriterEffects): void {
-    this.#heldFrom = Infinity;
+  flush(out: WriterEffects): void {
+    this.#deferredFrom = Infinity;
     this.#closeBatch();
     this.#write(out);
   }
@@ -289,7 +289,7 @@ export class LogWriter {
   /** Continues in a new segment after a truncation. Its header must be synced, and the writer must be idle. */
   restart(segment: WriterSegment): void {
     const next = segment.first;
-    this.#generation = segment.life;
+    this.#generation = segment.generation;
     this.#generationFirst = 0;
     this.#segment = segment;
     this.#next = next;
@@ -369,25 +369,25 @@ export class LogWriter {
   #openBatch(recordBytes: number, wallMs: number, out: WriterEffects): PendingBatch {
     if (this.#currentBatch !== undefined) {
       // The batch is full: use larger buffers, and start writing while the rest of the turn is encoded.
-      this.#openBytes = Math.min(this.#openBytes * 4, this.#pool.bytesMax);
+      this.#batchBufferBytes = Math.min(this.#batchBufferBytes * 4, this.#pool.bytesMax);
       this.#closeBatch();
       this.#write(out);
     }
     this.#checkAcceptsRecords();
     this.#setTime(wallMs);
     // The 8 extra bytes leave room for padding.
-    const target = this.#pool.take(Math.max(this.#openBytes, batchHeaderBytes + recordBytes + 8));
+    const target = this.#pool.take(Math.max(this.#batchBufferBytes, batchHeaderBytes + recordBytes + 8));
     const batch = new PendingBatch(target, this.#timeMs, this.#term);
     this.#currentBatch = batch;
     return batch;
   }
 
   /**
-   * Updates the timestamp for new batches. It moves back only if the clock jumped back by more than `lagMsMax`.
+   * Updates the timestamp for new batches. It moves back only if the clock jumped back by more than `timestampSkewMsMax`.
    * Otherwise all later records would keep a time in the far future, and never expire.
    */
   #setTime(wallMs: number): void {
-    if (this.#timeMs - wallMs > lagMsMax) {
+    if (this.#timeMs - wallMs > timestampSkewMsMax) {
       this.#beforeClockJump = { timeMs: this.timeMs, segment: this.#segment };
       this.endSegment();
     } else if (wallMs < this.#timeMs) return;
@@ -404,7 +404,7 @@ export class LogWriter {
       return;
     }
     // Shrink the next buffer if this batch used less than a quarter of it.
-    if (batch.bytes * 4 < this.#openBytes) this.#openBytes = Math.max(1024, this.#openBytes / 2);
+    if (batch.bytes * 4 < this.#batchBufferBytes) this.#batchBufferBytes = Math.max(1024, this.#batchBufferBytes / 2);
     this.#enqueue(batch, this.#next - batch.count);
   }
 
@@ -417,17 +417,21 @@ export class LogWriter {
   /** Starts writing the queued batches, unless a write is in flight. */
   #write(out: WriterEffects): void {
     const first = this.#queue[this.#writtenCount];
-    if (first === undefined || first.first >= this.#heldFrom) return;
+    if (first === undefined || first.first >= this.#deferredFrom) return;
     if (this.#writingCount > 0 || this.#pendingError !== undefined || this.#mustWaitForSync()) return;
     const segment = this.#segmentFor(first, out);
-    const sealContext = { life: this.#generation, seed: segment.seed, synced: this.#syncs.syncedNext };
+    const sealContext = { generation: this.#generation, seed: segment.seed, synced: this.#syncs.syncedNext };
     const parts: Uint8Array[] = [];
-    const { at } = segment;
+    const { writeOffset: at } = segment;
     if (segment.isNew) parts.push(segment.takeHeader());
-    for (let index = this.#writtenCount; index < this.#queue.length && segment.at - at < writeBytesMax; index += 1) {
+    for (
+      let index = this.#writtenCount;
+      index < this.#queue.length && segment.writeOffset - at < writeBytesMax;
+      index += 1
+    ) {
       const bytes = must(this.#queue[index], 'a batch').seal(sealContext, this.#checksum);
       parts.push(bytes);
-      segment.at += bytes.length;
+      segment.writeOffset += bytes.length;
       this.#writingCount += 1;
     }
     out.write(segment, at, parts);
@@ -439,11 +443,11 @@ export class LogWriter {
    */
   #mustWaitForSync(): boolean {
     const segment = this.#segment;
-    return segment !== undefined && segment.replaces && this.#isFull(segment);
+    return segment !== undefined && segment.isDraft && this.#isFull(segment);
   }
 
   #isFull(segment: WriterSegment): boolean {
-    return segment.at >= this.#options.segmentBytes || segment === this.#segmentEndedEarly;
+    return segment.writeOffset >= this.#options.segmentBytes || segment === this.#segmentEndedEarly;
   }
 
   #segmentFor(batch: PendingBatch, out: WriterEffects): WriterSegment {
@@ -452,8 +456,8 @@ export class LogWriter {
     const header = { id: this.#options.id, first: batch.first, life: this.#generation, createdMs: this.timeMs };
     const segment = WriterSegment.create(header, this.#checksum);
     this.#segment = segment;
-    segment.replaces = this.#mustReplace;
-    this.#mustReplace = false;
+    segment.isDraft = this.#isNextSegmentDraft;
+    this.#isNextSegmentDraft = false;
     if (current === undefined) return segment;
     if (!this.#syncs.has(current)) out.release(current);
     return segment;
@@ -465,11 +469,11 @@ export class LogWriter {
     const target = requiresSync ? this.#writtenNext : Math.min(this.#syncRequestedNext, this.#writtenNext);
     if (target <= this.#syncs.syncedNext || this.#syncs.isRunning) return;
     // The write in flight may belong to the same turn. Waiting for it once merges two syncs into one.
-    if (this.#writingCount > 0 && !this.#isSyncDeferred) {
-      this.#isSyncDeferred = true;
+    if (this.#writingCount > 0 && !this.#hasSyncWaitedForWrite) {
+      this.#hasSyncWaitedForWrite = true;
       return;
     }
-    this.#isSyncDeferred = false;
+    this.#hasSyncWaitedForWrite = false;
     const segment = this.#syncs.begin();
     if (segment !== undefined) out.sync(segment);
   }
@@ -527,7 +531,7 @@ export class LogWriter {
       out.release(current);
     }
     this.#segment = undefined;
-    this.#mustReplace = true;
+    this.#isNextSegmentDraft = true;
     this.#generation += 1;
     this.#writtenCount = 0;
     this.#generationFirst = first;
@@ -552,7 +556,7 @@ const refusalMessages: Readonly<Record<DiskErrorCode, string>> = {
 };
 
 /** Number of queued bytes from which writes are no longer deferred. */
-const heldBytesMax = 0x2_0000;
+const deferredBytesMax = 0x2_0000;
 
 /**
  * Size at which no more batches are added to a write. It is enough for full disk throughput, and still completes

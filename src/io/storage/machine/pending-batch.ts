@@ -16,7 +16,7 @@ import { newTarget, type RecordTarget, writeRecord } from './record-writer.js';
  * checksum seed, and the sync position.
  */
 export interface SealContext {
-  readonly life: number;
+  readonly generation: number;
   readonly seed: number;
   /** All records before this sequence have been synced. */
   readonly synced: number;
@@ -91,7 +91,7 @@ export class PendingBatch {
     scratchHeader.first = this.first;
     scratchHeader.timeMs = this.timeMs;
     scratchHeader.count = this.count;
-    scratchHeader.life = context.life;
+    scratchHeader.generation = context.generation;
     scratchHeader.term = this.term;
     scratchHeader.flags = this.#flags;
     scratchHeader.unsynced = Math.max(0, this.first - context.synced);

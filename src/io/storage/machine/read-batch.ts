@@ -26,7 +26,7 @@ export function readBatch(header: BatchHeader, body: Uint8Array, range: Requeste
     first,
     next,
     count: next - first,
-    life: header.life,
+    life: header.generation,
     term: header.term,
     timeMs: header.timeMs,
     body: isWhole ? records : sliceRecords(records, first - header.first, next - header.first),

@@ -13,7 +13,7 @@ export interface SequenceRange {
 }
 
 /** The result of scanning one segment during recovery. */
-export interface SegmentEnd {
+export interface SegmentScanResult {
   readonly first: number;
   /** The first sequence of the next segment. */
   readonly limit: number;
@@ -23,31 +23,31 @@ export interface SegmentEnd {
   readonly gaps: readonly SequenceRange[];
   /** All records before this sequence are known to have been synced. */
   readonly synced: number;
-  readonly life: number;
+  readonly generation: number;
   readonly term: number;
   readonly timeMs: number;
   /**
    * True if some records were copied from another log. They carry that log's timestamps, so `timeMs` does not say when
    * they were stored here.
    */
-  readonly hasOrigins?: boolean;
+  readonly hasCopiedRecords?: boolean;
   /**
    * The latest timestamp from this node's own clock: that of the file's header, of a closing mark (the entry that a
    * clean close appends), or of a batch that was not copied from another log.
    */
-  readonly ownMs?: number;
+  readonly lastLocalTimeMs?: number;
   /** Number of bytes after the last readable batch. */
-  readonly restBytes: number;
+  readonly trailingBytes: number;
 }
 
-/** Scans a segment to its end, and summarizes it as a `SegmentEnd`. */
+/** Scans a segment to its end, and summarizes it as a `SegmentScanResult`. */
 export class SegmentScan {
   readonly #walk: SegmentWalk;
   readonly #range: SequenceRange;
   readonly #createdMs: number;
   readonly #gaps: SequenceRange[] = [];
   #hasRecords = false;
-  #hasOrigins = false;
+  #hasCopiedRecords = false;
 
   /**
    * `range` runs from the segment's first sequence to that of the next segment. `createdMs` is 0 if the header is
@@ -74,34 +74,34 @@ export class SegmentScan {
         continue;
       }
       this.#hasRecords = true;
-      this.#hasOrigins ||= (walk.header.flags & batchFlags.origin) !== 0;
+      this.#hasCopiedRecords ||= (walk.header.flags & batchFlags.origin) !== 0;
     }
   }
 
-  finish(fileBytes: number): SegmentEnd {
-    const { expected, life, term, timeMs, ownMs, goodEnd, synced } = this.#walk;
+  finish(fileBytes: number): SegmentScanResult {
+    const { expected, life: generation, term, timeMs, lastLocalTimeMs, goodEnd: validEndOffset, synced } = this.#walk;
     const { first, next: limit } = this.#range;
     return {
       first,
       limit,
       next: Math.min(expected, limit),
       hasRecords: this.#hasRecords,
-      hasOrigins: this.#hasOrigins,
-      ownMs: Math.max(ownMs, this.#createdMs),
+      hasCopiedRecords: this.#hasCopiedRecords,
+      lastLocalTimeMs: Math.max(lastLocalTimeMs, this.#createdMs),
       gaps: this.#gaps,
       synced,
-      life,
+      generation,
       term,
       timeMs,
       // The difference is negative if the file ends within its header. That must count as unreadable bytes too, because
       // nothing can be appended to such a file.
-      restBytes: Math.abs(fileBytes - goodEnd),
+      trailingBytes: Math.abs(fileBytes - validEndOffset),
     };
   }
 }
 
 /** Whether this segment proves that all older ones were synced completely, so that they need not be scanned. */
-export function confirmsOlder(end: SegmentEnd): boolean {
+export function confirmsOlder(end: SegmentScanResult): boolean {
   return end.hasRecords && end.synced >= end.first;
 }
 
@@ -109,19 +109,19 @@ export function confirmsOlder(end: SegmentEnd): boolean {
 export interface LogEnd {
   /** The sequence that the next record gets. */
   readonly next: number;
-  readonly life: number;
+  readonly generation: number;
   readonly term: number;
   readonly timeMs: number;
   /** The latest stored timestamp that came from this node's own clock, and not from a copied record. */
-  readonly ownMs: number;
+  readonly lastLocalTimeMs: number;
   /** All records before this sequence are known to be on disk. */
-  readonly synced: number;
+  readonly syncedNext: number;
   /** Number of unreadable bytes after the end, from a torn write or corruption. */
   readonly lostBytes: number;
   /** True if records can be appended to the last file, because nothing unreadable follows in it. */
   readonly canContinue: boolean;
   /** Corrupt ranges before the end. */
-  readonly damaged: readonly SequenceRange[];
+  readonly corruptRanges: readonly SequenceRange[];
 }
 
 /**
@@ -132,34 +132,35 @@ export interface LogEnd {
  * `cutsUnsynced`, the log is truncated at such a gap: its records depend on each other, so it must not expose later
  * changes without earlier ones. Other logs retain whatever is readable.
  */
-export function findLogEnd(ends: readonly SegmentEnd[], cutsUnsynced: boolean): LogEnd {
+export function findLogEnd(scans: readonly SegmentScanResult[], cutsUnsynced: boolean): LogEnd {
   const lastWithRecords = Math.max(
     0,
-    ends.findLastIndex(({ hasRecords }) => hasRecords),
+    scans.findLastIndex(({ hasRecords }) => hasRecords),
   );
   // If a segment ends before the next one begins, the sequences in between are a gap too.
-  const gaps = ends.slice(0, lastWithRecords + 1).flatMap((end, index) => {
+  const gaps = scans.slice(0, lastWithRecords + 1).flatMap((end, index) => {
     const lacksLastRecords = index < lastWithRecords && end.next < end.limit;
     return lacksLastRecords ? end.gaps.concat({ first: end.next, next: end.limit }) : end.gaps;
   });
-  const synced = Math.max(...ends.map((end) => end.synced));
+  const synced = Math.max(...scans.map((end) => end.synced));
   const truncatingGap = cutsUnsynced ? gaps.find((gap) => gap.next > synced) : undefined;
   // A gap may begin before `synced` and reach beyond it. The log is then truncated at `synced`, and the synced part of
   // the gap stays as ordinary corruption. Leaving the whole gap in place is no option: readers would see the records
   // after it, and the next open could still cut those off.
-  const next = truncatingGap === undefined ? (ends[lastWithRecords]?.next ?? 1) : Math.max(truncatingGap.first, synced);
-  const restBytes = ends.slice(lastWithRecords).reduce((sum, end) => sum + end.restBytes, 0);
-  const last = ends.at(-1);
+  const next =
+    truncatingGap === undefined ? (scans[lastWithRecords]?.next ?? 1) : Math.max(truncatingGap.first, synced);
+  const trailingBytes = scans.slice(lastWithRecords).reduce((sum, end) => sum + end.trailingBytes, 0);
+  const last = scans.at(-1);
   return {
     next,
-    life: Math.max(...ends.map((end) => end.life)),
-    term: Math.max(...ends.map((end) => end.term)),
-    timeMs: Math.max(...ends.map((end) => end.timeMs)),
-    ownMs: Math.max(...ends.map((end) => end.ownMs ?? 0)),
-    synced: Math.min(synced, next),
+    generation: Math.max(...scans.map((end) => end.generation)),
+    term: Math.max(...scans.map((end) => end.term)),
+    timeMs: Math.max(...scans.map((end) => end.timeMs)),
+    lastLocalTimeMs: Math.max(...scans.map((end) => end.lastLocalTimeMs ?? 0)),
+    syncedNext: Math.min(synced, next),
     // A truncation must be reported as a loss even if no unreadable bytes follow the last batch, hence at least 1.
-    lostBytes: truncatingGap === undefined ? restBytes : Math.max(1, restBytes),
-    canContinue: truncatingGap === undefined && restBytes === 0 && last?.next === next,
-    damaged: gaps.filter(({ first }) => first < next),
+    lostBytes: truncatingGap === undefined ? trailingBytes : Math.max(1, trailingBytes),
+    canContinue: truncatingGap === undefined && trailingBytes === 0 && last?.next === next,
+    corruptRanges: gaps.filter(({ first }) => first < next),
   };
 }

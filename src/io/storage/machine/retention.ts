@@ -1,4 +1,4 @@
-import { lagMsMax } from '../../../base/time/clock-check.js';
+import { timestampSkewMsMax } from '../../../base/time/clock-check.js';
 import type { LogRetention } from '../log.js';
 
 /**
@@ -62,7 +62,7 @@ function firstUnexpired(oldestMs: number, state: RetentionState): number {
   for (const [index, { newestMs }] of segments.entries()) {
     // A time far in the future comes from a wrong clock. Skip it: the segment expires along with the next one that has
     // a plausible time.
-    if (newestMs !== undefined && newestMs > nowMs + lagMsMax) continue;
+    if (newestMs !== undefined && newestMs > nowMs + timestampSkewMsMax) continue;
     if (newestMs === undefined || newestMs >= oldestMs) break;
     from = segments[index + 1]?.first ?? state.next;
   }

@@ -68,10 +68,10 @@ export class SegmentRewriter {
     return [this.#seal(batch, { count, body: removedRecords(count) })];
   }
 
-  #seal({ first, life, timeMs, term = 0 }: RecordBatch, content: NewBatch): Uint8Array {
+  #seal({ first, life: generation, timeMs, term = 0 }: RecordBatch, content: NewBatch): Uint8Array {
     const pending = PendingBatch.copy(content, timeMs, term);
     pending.first = first;
-    return pending.seal({ life, seed: this.#segment.seed, synced: first }, this.#checksum);
+    return pending.seal({ generation, seed: this.#segment.seed, synced: first }, this.#checksum);
   }
 }
 

@@ -31,7 +31,7 @@ export interface WalkStart {
    * The lowest generation to accept, or 0 for any. A log's generation grows whenever the log is opened, is truncated or
    * recovers from a disk error.
    */
-  readonly life: number;
+  readonly minGeneration: number;
   /** First sequence of the next segment. Records from there on in this file are left over from an abandoned write. */
   readonly limit: number;
 }
@@ -63,15 +63,15 @@ export class SegmentWalk {
   /** The latest time of any valid batch. */
   timeMs = 0;
   /** Like `timeMs`, but ignoring batches that were copied from another log. */
-  ownMs = 0;
+  lastLocalTimeMs = 0;
   neededBytes: number = batchHeaderBytes;
   readonly #seed: number;
   #limit: number;
   readonly #checksum: Checksum;
   #at: number;
-  #goodEnd: number;
+  #validEndOffset: number;
   #expected: number;
-  #generation: number;
+  #minGeneration: number;
   #highestGeneration: number;
   #synced = 0;
   #view: DataView = new DataView(new ArrayBuffer(0));
@@ -82,10 +82,10 @@ export class SegmentWalk {
     this.#limit = start.limit;
     this.#checksum = checksum;
     this.#at = start.at;
-    this.#goodEnd = start.at;
+    this.#validEndOffset = start.at;
     this.#expected = start.first;
-    this.#generation = start.life;
-    this.#highestGeneration = start.life;
+    this.#minGeneration = start.minGeneration;
+    this.#highestGeneration = start.minGeneration;
   }
 
   /** File offset at which the next step reads. */
@@ -95,7 +95,7 @@ export class SegmentWalk {
 
   /** File offset of the end of the last valid batch. */
   get goodEnd(): number {
-    return this.#goodEnd;
+    return this.#validEndOffset;
   }
 
   /** The sequence that comes next. */
@@ -160,14 +160,14 @@ export class SegmentWalk {
       this.#expected = header.first;
       return 'gap';
     }
-    this.#generation = header.life;
+    this.#minGeneration = header.generation;
     this.term = header.term;
     this.timeMs = Math.max(this.timeMs, header.timeMs);
-    if ((header.flags & batchFlags.origin) === 0) this.ownMs = Math.max(this.ownMs, header.timeMs);
+    if ((header.flags & batchFlags.origin) === 0) this.lastLocalTimeMs = Math.max(this.lastLocalTimeMs, header.timeMs);
     // `unsynced` is the number of records before this batch that were not yet synced when it was written.
     this.#synced = Math.max(this.#synced, header.first - header.unsynced);
     this.#at += header.totalBytes;
-    this.#goodEnd = this.#at;
+    this.#validEndOffset = this.#at;
     if (header.kind !== batchKinds.records) return undefined;
     this.#expected = header.next;
     this.neededBytes = batchHeaderBytes;
@@ -183,8 +183,8 @@ export class SegmentWalk {
   #readHeader(offset: number): boolean {
     const { header } = this;
     if (!header.read(this.#view, offset, this.#seed, this.#checksum)) return false;
-    if (header.first < this.#expected || header.life < this.#generation) return false;
-    this.#highestGeneration = Math.max(this.#highestGeneration, header.life);
+    if (header.first < this.#expected || header.generation < this.#minGeneration) return false;
+    this.#highestGeneration = Math.max(this.#highestGeneration, header.generation);
     return true;
   }
 

@@ -8,18 +8,18 @@ export class WriterSegment {
   /** Sequence of the first record. */
   readonly first: number;
   /** The generation of the log in which the file was created. A later one supersedes an earlier one. */
-  readonly life: number;
+  readonly generation: number;
   /** Checksum of the segment header, which seeds the checksums of the batch headers. */
   readonly seed: number;
   /** File offset of the next batch. */
-  at: number;
+  writeOffset: number;
   /** Sequence after the last record that was written. */
   next: number;
   /**
    * True while the file has a temporary name and will supersede older files. They stay in effect until it is synced and
    * renamed.
    */
-  replaces = false;
+  isDraft = false;
   /** End offset of the last closing mark, an entry that states that everything before it is synced. */
   #markedAt = 0;
   #header: Uint8Array | undefined;
@@ -27,9 +27,9 @@ export class WriterSegment {
   private constructor(file: Omit<SegmentFile, 'bytes'>, seed: number, at: number, next: number) {
     this.name = file.name;
     this.first = file.first;
-    this.life = file.life;
+    this.generation = file.life;
     this.seed = seed;
-    this.at = at;
+    this.writeOffset = at;
     this.next = next;
   }
 
@@ -38,8 +38,13 @@ export class WriterSegment {
     const bytes = encodeSegmentHeader(header, checksum);
     // The header's checksum is stored at offset 60.
     const seed = new DataView(bytes.buffer).getUint32(60, true);
-    const { first, life } = header;
-    const segment = new WriterSegment({ name: segmentName(first, life), first, life }, seed, 0, first);
+    const { first, life: generation } = header;
+    const segment = new WriterSegment(
+      { name: segmentName(first, generation), first, life: generation },
+      seed,
+      0,
+      first,
+    );
     segment.#header = bytes;
     return segment;
   }
@@ -51,14 +56,14 @@ export class WriterSegment {
 
   /** True if nothing was written since the last closing mark. */
   get isMarked(): boolean {
-    return this.#markedAt === this.at;
+    return this.#markedAt === this.writeOffset;
   }
 
   /** Reserves space for a closing mark, and returns its offset. */
-  takeMark(bytes: number): number {
-    const { at } = this;
-    this.at += bytes;
-    this.#markedAt = this.at;
+  reserveClosingMark(bytes: number): number {
+    const { writeOffset: at } = this;
+    this.writeOffset += bytes;
+    this.#markedAt = this.writeOffset;
     return at;
   }
 
@@ -71,7 +76,7 @@ export class WriterSegment {
   takeHeader(): Uint8Array {
     const header = must(this.#header, 'a new segment');
     this.#header = undefined;
-    this.at = header.length;
+    this.writeOffset = header.length;
     return header;
   }
 }

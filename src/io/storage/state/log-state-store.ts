@@ -17,7 +17,7 @@ import {
   readCorruptionRecord,
 } from './corruption-record.js';
 import { MemoryTable, recordBytes, type TableOwner } from './memory-table.js';
-import { StateReserve } from './state-reserve.js';
+import { GrowthLimiter } from './state-reserve.js';
 import { UnstoredChanges } from './unstored-changes.js';
 import { ValueMemory } from './value-memory.js';
 
@@ -51,8 +51,8 @@ export class LogStateStore implements StateStore, TableOwner {
     if (this.#weakTables.get(name)?.deref() === undefined) this.#weakTables.delete(name);
   });
   /** Once the store has reached `bytesMax`, small tables may still grow a little. This decides by how much. */
-  readonly #growthLimiter = new StateReserve(this.#tables);
-  readonly #memory = new ValueMemory();
+  readonly #growthLimiter = new GrowthLimiter(this.#tables);
+  readonly #valueMemory = new ValueMemory();
   readonly #encoder = new ByteWriter(1024);
   readonly #unstored = new UnstoredChanges();
   /** Approximate size that the live keys and values take in the log. */
@@ -78,12 +78,14 @@ export class LogStateStore implements StateStore, TableOwner {
     const gaps: SequenceRange[] = [];
     while (reader.position < log.end) gaps.push(...store.#replay(await reader.next(readBytes)));
     reader.close();
-    const record = store.#corruptionRecord;
+    const knownCorruption = store.#corruptionRecord;
     // A loss is new if the log is shorter than it once was, or has a gap that no earlier opening has recorded.
-    const gap =
-      log.next < knownEnd ? { first: log.next, next: knownEnd } : gaps.find((one) => !isKnownGap(record, one));
-    if (gap !== undefined) store.#loss = `records ${gap.first} to ${gap.next - 1} of the state log cannot be read`;
-    if (gap !== undefined || log.loss !== undefined) await store.#recordCorruption(gaps);
+    const newLoss =
+      log.next < knownEnd ? { first: log.next, next: knownEnd } : gaps.find((one) => !isKnownGap(knownCorruption, one));
+    if (newLoss !== undefined) {
+      store.#loss = `records ${newLoss.first} to ${newLoss.next - 1} of the state log cannot be read`;
+    }
+    if (newLoss !== undefined || log.loss !== undefined) await store.#recordCorruption(gaps);
     return store;
   }
 
@@ -125,7 +127,7 @@ export class LogStateStore implements StateStore, TableOwner {
     for (const { table, key, value } of changes) writeChange(this.#encoder, table, key, value);
     if (changes.length === 0) return;
     const sequence = this.#append(
-      limit !== 'reserve' && changes.some(({ table, key, value }) => this.#needsSpace(table, key, value))
+      limit !== 'reserve' && changes.some(({ table, key, value }) => this.#needsFreeSpace(table, key, value))
         ? 'free'
         : 'reserve',
     );
@@ -139,7 +141,7 @@ export class LogStateStore implements StateStore, TableOwner {
     if (this.#isFull) return this.write([value === undefined ? { table, key } : { table, key, value }]);
     this.#beginChange();
     writeChange(this.#encoder, table, key, value);
-    this.#apply(table, key, value, this.#append(this.#needsSpace(table, key, value) ? 'free' : 'reserve'));
+    this.#apply(table, key, value, this.#append(this.#needsFreeSpace(table, key, value) ? 'free' : 'reserve'));
     this.#compactIfNeeded();
   }
 
@@ -209,7 +211,7 @@ export class LogStateStore implements StateStore, TableOwner {
    * Whether a change must be rejected when the disk is nearly full. The last part of the disk is a reserve for changes
    * that free space: deletions, and the values that `usesReserve` selects.
    */
-  #needsSpace(table: string, key: string, value: Uint8Array | undefined): boolean {
+  #needsFreeSpace(table: string, key: string, value: Uint8Array | undefined): boolean {
     return value !== undefined && !(this.#log.isDiskFull && this.usesReserve?.(table, key) === true);
   }
 
@@ -234,9 +236,9 @@ export class LogStateStore implements StateStore, TableOwner {
     const { values } = table;
     const old = values.get(key);
     const growth = recordBytes(name, key, value?.length) - recordBytes(name, key, old?.length);
-    if (old !== undefined) this.#memory.release(old);
+    if (old !== undefined) this.#valueMemory.release(old);
     if (value === undefined) values.delete(key);
-    else values.set(key, this.#memory.store(value, sequence));
+    else values.set(key, this.#valueMemory.store(value, sequence));
     if (values.size === 0) this.#tables.delete(name);
     else if (values.size === 1) this.#tables.set(name, table);
     table.bytes += growth;

@@ -13,7 +13,7 @@ const reserveShare = 1 / 16;
  * always pass. Small tables may also grow, up to a total allowance (the reserve), because registry voters, streams and
  * consumers stop if they cannot store their positions.
  */
-export class StateReserve {
+export class GrowthLimiter {
   readonly #tables: ReadonlyMap<string, MemoryTable>;
   #usedBytes = 0;
 

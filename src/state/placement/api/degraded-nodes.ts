@@ -81,15 +81,15 @@ export class DegradedNodes {
   }
 
   /**
-   * The degraded nodes that should not be chosen as replicas, out of the candidates from `listReplicas`. Empty unless
+   * The degraded nodes that should not be chosen as replicas, out of the candidates from `listCandidates`. Empty unless
    * the healthy candidates are a majority and are still spread over hosts and zones.
    */
-  findAvoided(listReplicas: () => readonly string[]): readonly string[] {
+  findAvoided(listCandidates: () => readonly string[]): readonly string[] {
     const degraded = this.list();
     if (degraded.length === 0) return noNodes;
     const { membership, zoneOf } = this.#host.clusterParts;
     const hostOf = (name: string): string | undefined => findAddress(membership.findMember(name)?.address ?? '')?.host;
-    return chooseAvoided(listReplicas(), degraded, [hostOf, zoneOf]);
+    return chooseAvoided(listCandidates(), degraded, [hostOf, zoneOf]);
   }
 
   /**
@@ -129,7 +129,7 @@ export class DegradedNodes {
     const speed = storage?.readSpeed?.() ?? { slowSyncs: 0, syncMs: 0 };
     this.#ownDegradation.update({ ...speed, listPeerSyncsMs: () => this.#listPeerSyncsMs(), silencesMs }, now);
     this.#announceSpeed(chooseAnnouncedMs(speed.syncMs, this.#announcedSyncMs));
-    if (this.#ownDegradation.cause !== cause) this.#announce(this.#ownDegradation.cause);
+    if (this.#ownDegradation.cause !== cause) this.#announceDegradation(this.#ownDegradation.cause);
     this.#updateWarning();
   }
 
@@ -156,7 +156,7 @@ export class DegradedNodes {
     placementTable.set(syncRow, writer.take());
   }
 
-  #announce(cause: DegradationCause | undefined): void {
+  #announceDegradation(cause: DegradationCause | undefined): void {
     const { clusterParts, environment } = this.#host;
     if (cause === undefined) {
       clusterParts.placementTable.remove(degradedRow);

@@ -5,7 +5,7 @@ import type { StateStore, StateTable } from '../../../io/storage/state-store.js'
 import { headTableOf, listRoleTables, tableToRole } from './stored-roles.js';
 
 /** The key that marks a role as ended, in its head table. Its value is the revision that ended the role. */
-const retainedKey = 'spared';
+const endedRevisionKey = 'spared';
 const deletionsPerStep = 2000;
 const movedBytesPerWrite = 262_144;
 
@@ -27,11 +27,11 @@ const movedBytesPerWrite = 262_144;
 export class RetainedRecords {
   readonly #state: StateStore;
   /** Knows the grace periods and rollbacks of resources. `isUndone` says whether a rollback has reverted a revision. */
-  readonly #owners: DataOwners;
+  readonly #resourceHistory: DataOwners;
 
   constructor(state: StateStore, owners: DataOwners) {
     this.#state = state;
-    this.#owners = owners;
+    this.#resourceHistory = owners;
   }
 
   /**
@@ -42,14 +42,17 @@ export class RetainedRecords {
     const revision = this.#listRetainedRevisions(roleToResourceId(role)).at(-1);
     if (revision === undefined) return false;
     // `exempt` writes are accepted even by a full store.
-    this.#state.write([{ table: headTableOf(role), key: retainedKey, value: textToBytes(`${revision}`) }], 'exempt');
+    this.#state.write(
+      [{ table: headTableOf(role), key: endedRevisionKey, value: textToBytes(`${revision}`) }],
+      'exempt',
+    );
     return true;
   }
 
   /** True if the tables of a role belong to an ended one, and no rollback has restored it. */
   isHidden(role: string): boolean {
     const revision = this.#findEndedRevision(role);
-    return revision !== undefined && !this.#owners.isUndone(roleToResourceId(role), revision);
+    return revision !== undefined && !this.#resourceHistory.isUndone(roleToResourceId(role), revision);
   }
 
   /**
@@ -69,7 +72,7 @@ export class RetainedRecords {
     // archive of 5, and archive the current tables under 7.
     const isRestored = (revision: number): boolean =>
       revision < endedRevision &&
-      this.#owners.isUndone(resourceId, revision) &&
+      this.#resourceHistory.isUndone(resourceId, revision) &&
       this.#state.table(archivePrefixOf(revision) + headTable).size > 0;
     const restoredRevision = this.#listRetainedRevisions(resourceId).find(isRestored);
     if (restoredRevision !== undefined) this.#archive(role, endedRevision);
@@ -80,26 +83,28 @@ export class RetainedRecords {
       const originalName = table.slice(prefix.length);
       if (table.startsWith(prefix) && tableToRole(originalName) === role) this.#move(table, originalName);
     }
-    this.#state.table(headTable).delete(retainedKey);
+    this.#state.table(headTable).delete(endedRevisionKey);
   }
 
   /** Retains a record that the newest version of a resource replaces. Throws what the state store throws. */
-  retainRecord(id: string, slot: number, key: string, record: Uint8Array): void {
-    const revision = this.#listRetainedRevisions(id).at(-1);
-    if (revision !== undefined) this.#tableOf(id, revision, slot).put(key, record);
+  retainRecord(resourceId: string, slot: number, key: string, record: Uint8Array): void {
+    const revision = this.#listRetainedRevisions(resourceId).at(-1);
+    if (revision !== undefined) this.#recordArchiveOf(resourceId, revision, slot).put(key, record);
   }
 
   /** The tables written by `retainRecord` that a rollback must restore, the oldest first. */
-  listUndone(id: string, slot: number): readonly StateTable[] {
-    const undone = this.#listRetainedRevisions(id).filter((revision) => this.#owners.isUndone(id, revision));
-    return undone.map((revision) => this.#tableOf(id, revision, slot));
+  listUndone(resourceId: string, slot: number): readonly StateTable[] {
+    const undone = this.#listRetainedRevisions(resourceId).filter((revision) =>
+      this.#resourceHistory.isUndone(resourceId, revision),
+    );
+    return undone.map((revision) => this.#recordArchiveOf(resourceId, revision, slot));
   }
 
   /** The time of a rollback that has undone a destructive change of this resource. */
-  findUndoneMs(id: string): number | undefined {
-    const owners = this.#owners;
-    const isUndone = owners.listGraces(id).some(({ revision }) => owners.isUndone(id, revision));
-    return isUndone ? owners.source?.findRollback(id)?.atMs : undefined;
+  findRollbackMs(resourceId: string): number | undefined {
+    const owners = this.#resourceHistory;
+    const isUndone = owners.listGracePeriods(resourceId).some(({ revision }) => owners.isUndone(resourceId, revision));
+    return isUndone ? owners.resources?.findRollback(resourceId)?.atMs : undefined;
   }
 
   /** Deletes all records whose grace period has ended. It yields after each short step. */
@@ -114,8 +119,8 @@ export class RetainedRecords {
       // table name, and in the second with the resource id.
       const [, revision, archivedName] = /^spared\/(\d+)(?:\.\d+)?\/(.+)$/.exec(table) ?? [];
       const archivedRole = tableToRole(archivedName ?? '');
-      const id = archivedRole === undefined ? archivedName : roleToResourceId(archivedRole);
-      if (id !== undefined && !this.#listRetainedRevisions(id).includes(Number(revision))) {
+      const resourceId = archivedRole === undefined ? archivedName : roleToResourceId(archivedRole);
+      if (resourceId !== undefined && !this.#listRetainedRevisions(resourceId).includes(Number(revision))) {
         while (this.#deleteBatch([table])) yield;
       }
     }
@@ -151,19 +156,19 @@ export class RetainedRecords {
    * The revisions of a resource whose discarded records are retained. None while the state store is more than 75% full:
    * it is held in memory too, and ended roles must not take the space of running ones.
    */
-  #listRetainedRevisions(id: string): readonly number[] {
-    const revisions = this.#owners.listRetainedRevisions(id);
+  #listRetainedRevisions(resourceId: string): readonly number[] {
+    const revisions = this.#resourceHistory.listRetainedRevisions(resourceId);
     const size = revisions.length === 0 ? undefined : this.#state.size;
     return size !== undefined && size.bytes > 0.75 * size.bytesMax ? [] : revisions;
   }
 
   #findEndedRevision(role: string): number | undefined {
-    const bytes = this.#state.table(headTableOf(role)).get(retainedKey);
+    const bytes = this.#state.table(headTableOf(role)).get(endedRevisionKey);
     return bytes && Number(bytesToText(bytes));
   }
 
-  #tableOf(id: string, revision: number, slot: number): StateTable {
-    return this.#state.table(`spared/${revision}.${slot}/${id}`);
+  #recordArchiveOf(resourceId: string, revision: number, slot: number): StateTable {
+    return this.#state.table(`spared/${revision}.${slot}/${resourceId}`);
   }
 
   /** Deletes one batch of keys. Returns false if the tables are empty. */

@@ -30,11 +30,11 @@ export async function searchRoles(
   );
   for (const role of new Set([...stored, ...listJoined(host)])) {
     // Reports one finding with its description, its tenant, and a function that deletes it.
-    search.shared(what, tenantOf(role), () => eraseStored(host, role));
+    search.reportShared(what, tenantOf(role), () => eraseStored(host, role));
   }
   const registryApi = host.api(registry);
   for (const name of await registryApi.children(claimsPath)) {
-    search.shared(`claims for ${what}`, tenantOf(name.replaceAll('%2F', '/')), async () => {
+    search.reportShared(`claims for ${what}`, tenantOf(name.replaceAll('%2F', '/')), async () => {
       for (const { path } of (await registryApi.list(`${claimsPath}/${name}`)).entries) await registryApi.delete(path);
     });
   }

@@ -1,4 +1,4 @@
-import { findAhead } from './outsiders.js';
+import { findOutsidersAhead } from './outsiders.js';
 import type { RoleContext } from './role-context.js';
 import type { Source } from './slot-sources.js';
 import type { Takeover, SlotState } from './slot-state.js';
@@ -23,14 +23,14 @@ import { isReplica } from './strict-ledger.js';
 export function findAwaitedReplicas(
   { self, view, peers, outsiders, now }: RoleContext,
   slot: SlotState,
-  { entry, joined, promises }: Takeover,
+  { claim, replicasInRole, promises }: Takeover,
   sources: readonly Source[],
 ): readonly string[] {
   // The claim has the epoch of each replica, which grows with each restart, and the counter of the term that wrote the
   // list (`listedIn`). Claims of earlier releases have no epochs, and cannot be checked.
-  if (entry?.epochs === undefined || outsiders === undefined) return [];
-  const { holders: replicas, epochs, listedIn } = entry;
-  const responded = sources.filter(([node, history]) => isReplica(entry, node, history));
+  if (claim?.epochs === undefined || outsiders === undefined) return [];
+  const { holders: replicas, epochs, listedIn } = claim;
+  const responded = sources.filter(([node, history]) => isReplica(claim, node, history));
   // A replica is certainly up to date if it has not restarted since it was listed. It also is if its records are of a
   // later term than the list: that term began with all confirmed changes, and could not confirm more without writing a
   // new list.
@@ -42,18 +42,20 @@ export function findAwaitedReplicas(
   // (the kind of keys that the slot belongs to) sends an empty history without reading its disk. So an empty one counts
   // only if the node has been in the role since the takeover began.
   const hasReportedItsDisk = (node: string): boolean =>
-    promises.get(node)?.newest !== undefined || (promises.has(node) && joined.includes(node) && hasRole(node));
+    promises.get(node)?.newest !== undefined || (promises.has(node) && replicasInRole.includes(node) && hasRole(node));
   const unreported = replicas.filter((node) => node !== self && !hasReportedItsDisk(node));
   if (unreported.length === 0) return [];
   // A replica may have restarted with a program that never joins the role. Query these *outsiders* for the newest
   // change on their disks, and remember the responses in case they restart again.
-  const outsiderEnds = outsiders.endsOf(slot.index, now);
-  for (const [node, end] of outsiderEnds) if (end !== undefined) (slot.outsideEnds ??= new Map()).set(node, end);
-  const ahead = findAhead(new Map([...(slot.outsideEnds ?? []), ...outsiderEnds]), responded);
+  const newestByOutsider = outsiders.newestChangesOf(slot.index, now);
+  for (const [node, newestChange] of newestByOutsider) {
+    if (newestChange !== undefined) (slot.outsideEnds ??= new Map()).set(node, newestChange);
+  }
+  const outsidersAhead = findOutsidersAhead(new Map([...(slot.outsideEnds ?? []), ...newestByOutsider]), responded);
   const areMostMissing = 2 * responded.length < replicas.length;
   // Wait for an outsider that has later changes or has not responded yet. Wait for any other replica if it runs the
   // role, and so will report soon, or if most replicas are missing.
   return unreported.filter(
-    (node) => ahead.includes(node) || (!outsiderEnds.has(node) && (areMostMissing || hasRole(node))),
+    (node) => outsidersAhead.includes(node) || (!newestByOutsider.has(node) && (areMostMissing || hasRole(node))),
   );
 }

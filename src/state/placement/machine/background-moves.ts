@@ -43,7 +43,7 @@ export class BackgroundMoves {
     const { now, limits } = this.#context;
     for (const slot of this.#running) if (this.#isDone(slot)) this.#running.delete(slot);
     // A batch times out when its followers would count as silent.
-    this.#isStuck ||= this.#running.size > 0 && now - this.#startedAt > limits.askBehindMs;
+    this.#isStuck ||= this.#running.size > 0 && now - this.#startedAt > limits.slowRetryMs;
     if (this.#isStuck || this.#running.size === 0) this.#startBatch();
     if (this.#waiting.size === 0) this.#isStuck = false;
   }

@@ -30,16 +30,16 @@ export class ClusterView {
   readonly #removed = new Map<string, { readonly epoch: number; readonly untilMs: number }>();
   readonly #seenSince = new Map<string, MonotonicMs>();
   /** Cached value of `everyone`. */
-  #everyone: ReadonlySet<string> | undefined;
+  #requiredPromisers: ReadonlySet<string> | undefined;
   /** The nodes that each present node has reported seeing. */
   readonly #views = new Map<string, ReadonlySet<string>>();
-  /** When this node last granted a lease to each node, in any epoch. `hasOpenLease` uses it for ordinary slots. */
-  readonly #openLeasesByName = new Map<string, MonotonicMs>();
+  /** When this node last granted a lease to each node, in any epoch. `mayRemovedNodeHaveLease` uses it for ordinary slots. */
+  readonly #grantedToAnyEpochAt = new Map<string, MonotonicMs>();
   /** When this node last granted a lease to the current epoch of each present node. */
-  readonly #grantedAt = new Map<string, MonotonicMs>();
+  readonly #grantedToCurrentEpochAt = new Map<string, MonotonicMs>();
   /**
    * When this node last granted a lease to the most recent ended epoch of each node. Used for the leases of strict
-   * slots in `hasOusted`.
+   * slots in `hasStrictLeaseExpired`.
    */
   readonly #grantedToEndedEpochAt = new Map<string, MonotonicMs>();
   readonly #startedAt: MonotonicMs;
@@ -58,13 +58,13 @@ export class ClusterView {
    * The nodes whose promise a takeover needs: those that are present for this node, or for one of the present nodes.
    */
   get everyone(): ReadonlySet<string> {
-    if (this.#everyone === undefined) {
+    if (this.#requiredPromisers === undefined) {
       const all = new Set(this.#present.keys());
       for (const node of this.#present.keys()) for (const other of this.#views.get(node) ?? []) all.add(other);
       all.delete(this.self.name);
-      this.#everyone = all;
+      this.#requiredPromisers = all;
     }
-    return this.#everyone;
+    return this.#requiredPromisers;
   }
 
   /**
@@ -77,10 +77,10 @@ export class ClusterView {
       if (now - grantedAt > replicaLeaseMs) this.#grantedToEndedEpochAt.delete(node);
     }
     for (const [node, epoch] of this.#present) {
-      const grantedAt = this.#grantedAt.get(node);
+      const grantedAt = this.#grantedToCurrentEpochAt.get(node);
       if (grantedAt !== undefined && nodes.get(node) !== epoch) {
         this.#grantedToEndedEpochAt.set(node, grantedAt);
-        this.#grantedAt.delete(node);
+        this.#grantedToCurrentEpochAt.delete(node);
       }
       // Other nodes may now take its slots. If it returns, it is refused leases until its last one has expired and the
       // grace period for a simple renewal has passed. That forces it to find out that it was removed (see `Lease`).
@@ -89,7 +89,7 @@ export class ClusterView {
     for (const node of this.#seenSince.keys()) if (!nodes.has(node)) this.#seenSince.delete(node);
     for (const [node, epoch] of nodes) if (this.#present.get(node) !== epoch) this.#seenSince.set(node, now);
     this.#present = new Map(nodes);
-    this.#everyone = undefined;
+    this.#requiredPromisers = undefined;
     for (const node of this.#views.keys()) if (!this.#present.has(node)) this.#views.delete(node);
   }
 
@@ -106,7 +106,7 @@ export class ClusterView {
   /** Records which nodes another node sees. */
   setViewOf(node: string, nodes: readonly string[]): void {
     this.#views.set(node, new Set(nodes));
-    this.#everyone = undefined;
+    this.#requiredPromisers = undefined;
   }
 
   /**
@@ -118,8 +118,8 @@ export class ClusterView {
     // A node that returns immediately must still lose its lease, so that it notices that it was removed.
     const removed = this.#removed.get(node);
     if (removed !== undefined && removed.epoch === this.#present.get(node) && now < removed.untilMs) return false;
-    this.#openLeasesByName.set(node, now);
-    this.#grantedAt.set(node, now);
+    this.#grantedToAnyEpochAt.set(node, now);
+    this.#grantedToCurrentEpochAt.set(node, now);
     return true;
   }
 
@@ -128,7 +128,7 @@ export class ClusterView {
    * last lease that this node granted it has expired. This node may have granted a lease just before its own restart,
    * so without a record it counts from its own start.
    */
-  hasOusted({ node, epoch }: Term, now: MonotonicMs): boolean {
+  hasStrictLeaseExpired({ node, epoch }: Term, now: MonotonicMs): boolean {
     // The owner is still present and has not restarted.
     if ((this.#present.get(node) ?? Number.POSITIVE_INFINITY) <= epoch) return false;
     return now - (this.#grantedToEndedEpochAt.get(node) ?? this.#startedAt) > replicaLeaseMs;
@@ -144,13 +144,13 @@ export class ClusterView {
    * Forgets the lease of a node that has announced that it owns nothing, so that no takeover waits for it to expire.
    */
   endLease(node: string): void {
-    this.#openLeasesByName.delete(node);
+    this.#grantedToAnyEpochAt.delete(node);
   }
 
   /** True while a node that is no longer present may still be serving under a lease from this node. */
-  hasOpenLease(now: MonotonicMs): boolean {
-    for (const [node, grantedAt] of this.#openLeasesByName) {
-      if (now - grantedAt > leaseMs) this.#openLeasesByName.delete(node);
+  mayRemovedNodeHaveLease(now: MonotonicMs): boolean {
+    for (const [node, grantedAt] of this.#grantedToAnyEpochAt) {
+      if (now - grantedAt > leaseMs) this.#grantedToAnyEpochAt.delete(node);
       else if (!this.#present.has(node)) return true;
     }
     return false;

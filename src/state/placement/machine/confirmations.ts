@@ -18,44 +18,47 @@ import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-sta
  */
 export function confirmChanges(context: RoleContext, ownership: Ownership): void {
   const { strict } = ownership;
-  const isSingle = isAlone(context, ownership);
+  const confirmsAlone = isAlone(context, ownership);
   let confirmable = ownership.stored;
   if (strict !== undefined) confirmable = Math.min(confirmable, lastOnAllListed(context, ownership, strict));
-  else if (!isSingle) confirmable = Math.min(confirmable, lastOnEnoughFollowers(context, ownership));
+  else if (!confirmsAlone) confirmable = Math.min(confirmable, lastOnEnoughFollowers(context, ownership));
   // Until the view of the cluster is ready, this node may only seem to be alone.
   else if (context.settings.copies > 1 && !context.view.isReady) return;
   // Confirm nothing while another node may have replaced this owner without its knowledge.
   if (confirmable <= ownership.confirmed || context.isStale) return;
-  assertReplicated(ownership, confirmable, isSingle);
+  assertReplicated(ownership, confirmable, confirmsAlone);
   ownership.confirmed = confirmable;
   ownership.progressAt = context.now;
-  notifyWaiting(ownership, isSingle ? 1 : Math.max(2, countReplicas(context, ownership)));
+  notifyWaiting(ownership, confirmsAlone ? 1 : Math.max(2, countReplicas(context, ownership)));
 }
 
-function assertReplicated({ stored, strict, followers }: Ownership, number: number, isSingle: boolean): void {
+function assertReplicated({ stored, strict, followers }: Ownership, number: number, confirmsAlone: boolean): void {
   invariant(number <= stored, 'a confirmed change on the disk of its owner');
   if (strict === undefined) {
-    invariant(isSingle || countHolding(followers.values(), number) > 0, 'a confirmed change on a follower');
+    invariant(confirmsAlone || countAcknowledging(followers.values(), number) > 0, 'a confirmed change on a follower');
     return;
   }
   const { listed, proposed = listed } = strict;
   invariant(listed.length > 0, 'two listed replicas for a strict change');
-  invariant(countHolding(listed, number) === listed.length, 'a strict change on each listed replica');
-  invariant(countHolding(proposed, number) === proposed.length, 'a strict change on each replica of the next list');
+  invariant(countAcknowledging(listed, number) === listed.length, 'a strict change on each listed replica');
+  invariant(
+    countAcknowledging(proposed, number) === proposed.length,
+    'a strict change on each replica of the next list',
+  );
 }
 
-function countHolding(followers: readonly Follower[], number: number): number {
+function countAcknowledging(followers: readonly Follower[], number: number): number {
   let count = 0;
-  for (const { held } of followers) if (held >= number) count += 1;
+  for (const { acknowledgedNumber } of followers) if (acknowledgedNumber >= number) count += 1;
   return count;
 }
 
-function notifyWaiting({ waiting, confirmed }: Ownership, replicaCount: number): void {
+function notifyWaiting({ pendingConfirmations, confirmed }: Ownership, replicaCount: number): void {
   let count = 0;
-  while (count < waiting.length && (waiting[count]?.number ?? 0) <= confirmed) count += 1;
+  while (count < pendingConfirmations.length && (pendingConfirmations[count]?.number ?? 0) <= confirmed) count += 1;
   // Fast path for a single callback, which saves the array that `splice` allocates.
-  if (count === 1 && waiting.length === 1) waiting.pop()?.done(replicaCount);
-  else for (const { done } of waiting.splice(0, count)) done(replicaCount);
+  if (count === 1 && pendingConfirmations.length === 1) pendingConfirmations.pop()?.done(replicaCount);
+  else for (const { done } of pendingConfirmations.splice(0, count)) done(replicaCount);
 }
 
 /** Tries to confirm the changes so far once they are on the owner's own disk. */
@@ -69,7 +72,7 @@ export function confirmWhenStored(context: RoleContext, slot: SlotState, ownersh
 }
 
 /** True if the slot has as many replicas of its confirmed changes as it can have. */
-export function isComplete(context: RoleContext, ownership: Ownership): boolean {
+export function isFullyReplicated(context: RoleContext, ownership: Ownership): boolean {
   if (isAlone(context, ownership)) return true;
   const { strict, followers } = ownership;
   const { ranking, settings, self, degradedFollower } = context;
@@ -84,7 +87,9 @@ export function isComplete(context: RoleContext, ownership: Ownership): boolean 
 /** The number of nodes that have all confirmed changes of an owned slot, up to the role's `copies`. */
 export function countReplicas({ settings }: RoleContext, { followers, confirmed }: Ownership): number {
   let count = 1;
-  for (const { phase, held } of followers.values()) if (phase === 'live' && held >= confirmed) count += 1;
+  for (const { phase, acknowledgedNumber } of followers.values()) {
+    if (phase === 'live' && acknowledgedNumber >= confirmed) count += 1;
+  }
   return Math.min(count, settings.copies);
 }
 
@@ -96,7 +101,7 @@ export function isResponsive({ isSilent, transfer }: Follower): boolean {
 /**
  * True if a replica on `node` is enough for a confirmation: it is on another host, or the role does not require that.
  */
-export function isApart({ settings, ranking, self }: RoleContext, node: string): boolean {
+export function isOnSuitableHost({ settings, ranking, self }: RoleContext, node: string): boolean {
   return settings.needsTwoHosts !== true || ranking.areApart(self, node);
 }
 
@@ -108,12 +113,12 @@ export function findInSyncFollower(ownership: Ownership): Follower | undefined {
 
 /** True if a follower is responding, and has all confirmed changes. */
 export function isInSync({ confirmed }: Ownership, follower: Follower | undefined): boolean {
-  return follower?.phase === 'live' && !follower.isSilent && follower.held >= confirmed;
+  return follower?.phase === 'live' && !follower.isSilent && follower.acknowledgedNumber >= confirmed;
 }
 
 /** True if this owner has listed the replicas in the registry, and no other list is being written. */
-export function isListed({ entry, proposed }: StrictOwnership): boolean {
-  return proposed === undefined && entry.listedIn === entry.term.counter;
+export function isListed({ claim, proposed }: StrictOwnership): boolean {
+  return proposed === undefined && claim.listedIn === claim.term.counter;
 }
 
 /**
@@ -131,15 +136,17 @@ function isAlone({ settings, ranking, self }: RoleContext, { followers }: Owners
 function lastOnEnoughFollowers(context: RoleContext, { followers }: Ownership): number {
   // Fast path for a single follower. A retiring follower is being replaced, and its acknowledgements do not count.
   const { only } = followers;
-  if (only?.isRetiring === false && isApart(context, only.node)) return only.held;
+  if (only?.isRetiring === false && isOnSuitableHost(context, only.node)) return only.acknowledgedNumber;
   let [highest, secondHighest, highestOnOtherHost, responsiveCount] = [-1, -1, -1, 0];
   for (const follower of followers.values()) {
-    const { held, isRetiring, node } = follower;
+    const { acknowledgedNumber, isRetiring, node } = follower;
     if (isRetiring) continue;
     if (isResponsive(follower)) responsiveCount += 1;
-    if (held > highestOnOtherHost && isApart(context, node)) highestOnOtherHost = held;
-    secondHighest = Math.max(secondHighest, Math.min(highest, held));
-    highest = Math.max(highest, held);
+    if (acknowledgedNumber > highestOnOtherHost && isOnSuitableHost(context, node)) {
+      highestOnOtherHost = acknowledgedNumber;
+    }
+    secondHighest = Math.max(secondHighest, Math.min(highest, acknowledgedNumber));
+    highest = Math.max(highest, acknowledgedNumber);
   }
   return context.settings.copies === 3 && responsiveCount >= 2
     ? Math.min(highestOnOtherHost, secondHighest)
@@ -155,17 +162,19 @@ function lastOnAllListed(
   { followers }: Ownership,
   strict: StrictOwnership,
 ): number {
-  const { entry, listed, proposed } = strict;
+  const { claim, listed, proposed } = strict;
   // Nothing is confirmed either if the registry session in which this node claimed the slot has ended.
-  if (listed.length === 0 || ledger?.session !== entry.session) return -1;
+  if (listed.length === 0 || ledger?.session !== claim.session) return -1;
   let number = Number.POSITIVE_INFINITY;
-  for (const { held } of listed) number = Math.min(number, held);
+  for (const { acknowledgedNumber } of listed) number = Math.min(number, acknowledgedNumber);
   // While a new list is being written, the registry may have either list.
-  if (proposed !== undefined) for (const { held } of proposed) number = Math.min(number, held);
+  if (proposed !== undefined) {
+    for (const { acknowledgedNumber } of proposed) number = Math.min(number, acknowledgedNumber);
+  }
   // Also wait for responding followers that are not listed yet, unless they are degraded (slow). A follower is listed
   // only once it has all confirmed changes. If confirmations ran ahead of it, it might never get there.
-  for (const { node, phase, isSilent, held } of followers.values()) {
-    if (phase === 'live' && !isSilent && node !== degradedFollower) number = Math.min(number, held);
+  for (const { node, phase, isSilent, acknowledgedNumber } of followers.values()) {
+    if (phase === 'live' && !isSilent && node !== degradedFollower) number = Math.min(number, acknowledgedNumber);
   }
   return number;
 }

@@ -38,7 +38,7 @@ export class Followings {
     // Refuse older terms from now on, and postpone this node's own takeover and its next report to the owner.
     slot.promised = term;
     slot.takeoverAt = now + limits.backOffMs;
-    slot.offerAt = now + limits.copyOfferMs;
+    slot.nextReportAt = now + limits.followerReportMs;
     effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
   }
 
@@ -66,14 +66,14 @@ export class Followings {
   }
 
   /**
-   * Handles changes that are numbered from `from` on. A live follower applies and acknowledges them. During a transfer,
+   * Handles changes that are numbered from `firstNumber` on. A live follower applies and acknowledges them. During a transfer,
    * they are applied to the incoming records. Changes that are out of sequence are ignored.
    */
-  onChange(slot: SlotState, following: Following, from: number, changes: readonly KeyChange[]): void {
+  onChange(slot: SlotState, following: Following, firstNumber: number, changes: readonly KeyChange[]): void {
     const { incoming } = following;
     const { memory, effects } = this.#context;
     if (following.isLive) {
-      if (from !== slot.contents.number + 1) return;
+      if (firstNumber !== slot.contents.number + 1) return;
       for (const { key, value } of changes) {
         slot.contents.change(key, value, memory);
         effects.changed(slot, key);
@@ -82,7 +82,7 @@ export class Followings {
       return;
     }
     // The changes must directly follow the last one that the transfer contains.
-    if (incoming?.number !== from - 1) return;
+    if (incoming?.number !== firstNumber - 1) return;
     for (const { key, value } of changes) {
       incoming.number += 1;
       if (value === undefined) incoming.records.delete(key);
@@ -105,7 +105,7 @@ export class Followings {
       // If that owner no longer exists, the refusal makes the sender begin an even later term.
       this.#context.effects.send(term.node, { kind: 'refused', slot: slot.index, term: slot.promised ?? term });
     } else if (history.covers(contents.history)) this.#context.replace(slot, new SlotContents());
-    else slot.offerAt = 0;
+    else slot.nextReportAt = 0;
   }
 
   /**
@@ -113,14 +113,14 @@ export class Followings {
    * records, or let this node delete them. Attempt 0 says that this node is not a follower of that owner. A follower
    * reports too, at a long interval, in case the owner has replaced it and the `forget` was lost.
    */
-  offer(slot: SlotState, owner: string): void {
+  reportRecords(slot: SlotState, owner: string): void {
     const { now, limits, effects } = this.#context;
     const attempt = slot.following?.owner === owner ? slot.following.attempt : 0;
-    const pauseMs = attempt === 0 ? this.#offerPauseMs(slot) : limits.copyOfferMs;
+    const intervalMs = attempt === 0 ? this.#nonFollowerReportIntervalMs(slot) : limits.followerReportMs;
     // Return if the report is not due yet. But a due time more than one interval away was set with the long interval of
     // a follower, under an earlier owner. Then report now, because the new owner may be missing these records.
-    if (now < slot.offerAt && slot.offerAt <= now + pauseMs) return;
-    slot.offerAt = now + pauseMs;
+    if (now < slot.nextReportAt && slot.nextReportAt <= now + intervalMs) return;
+    slot.nextReportAt = now + intervalMs;
     effects.send(owner, { kind: 'holding', slot: slot.index, attempt, history: slot.contents.history });
   }
 
@@ -129,9 +129,9 @@ export class Followings {
    * that no call waits for), because a node that has returned has thousands of them to report. A node that is leaving,
    * and so is no longer in `ranking`, always uses the short interval, because its shutdown waits for the responses.
    */
-  #offerPauseMs(slot: SlotState): number {
+  #nonFollowerReportIntervalMs(slot: SlotState): number {
     const { limits, ranking, self } = this.#context;
-    return ranking.has(self) && this.#context.isBackground(slot) ? limits.askBehindMs : limits.offerMs;
+    return ranking.has(self) && this.#context.isBackground(slot) ? limits.slowRetryMs : limits.nonFollowerReportMs;
   }
 
   #acknowledge(slot: SlotState, following: Following): void {

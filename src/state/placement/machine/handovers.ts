@@ -45,10 +45,10 @@ export class Handovers {
 
   /** Starts or continues the handover of a slot. Returns true if it needs none. */
   reconcile(slot: SlotState, ownership: Ownership): boolean {
-    const { ranking, self, isClosing } = this.#context;
+    const { ranking, self, isClosing: isLeavingWithoutSuccessor } = this.#context;
     // This node is leaving, and too few others are left to take the slot. A renewal releases the slot without naming a
     // successor, and a node in this state does not take it again.
-    if (isClosing) this.renew(slot, ownership);
+    if (isLeavingWithoutSuccessor) this.renew(slot, ownership);
     if (ownership.handover !== undefined) {
       this.#continue(slot, ownership, ownership.handover);
       return false;
@@ -81,7 +81,7 @@ export class Handovers {
   tick(): void {
     const { now, limits } = this.#context;
     for (const { running } of [this.#nonEmpty, this.#empty]) {
-      for (const [slot, startedAt] of running) if (now - startedAt > limits.askAgainMs) this.ended(slot);
+      for (const [slot, startedAt] of running) if (now - startedAt > limits.retryMs) this.ended(slot);
     }
   }
 
@@ -134,30 +134,33 @@ export class Handovers {
   }
 
   #continue(slot: SlotState, ownership: Ownership, { to, startedAt, isDrained }: Handover): void {
-    const { now, limits, ranking, isClosing, drainUntil } = this.#context;
+    const { now, limits, ranking, isClosing: isLeavingWithoutSuccessor, drainUntil } = this.#context;
     const hasTimedOut = now - startedAt > limits.handoverMs && now >= drainUntil;
-    const isIdle = isDrained && ownership.waiting.length === 0;
+    const isIdle = isDrained && ownership.pendingConfirmations.length === 0;
     if (to === undefined) {
       // A renewal carries unconfirmed changes over to the next term. A leaving node has no next term, so it waits until
       // they are confirmed.
-      if (hasTimedOut || (isClosing ? isIdle : isDrained)) this.#release(slot, ownership, undefined);
+      if (hasTimedOut || (isLeavingWithoutSuccessor ? isIdle : isDrained)) this.#release(slot, ownership, undefined);
       return;
     }
     const next = ownership.followers.get(to);
     if (hasTimedOut || next === undefined || next.isSilent || !ranking.has(to)) this.#abort(slot, ownership);
-    else if (isIdle && next.held >= slot.contents.number) this.#release(slot, ownership, to);
+    else if (isIdle && next.acknowledgedNumber >= slot.contents.number) this.#release(slot, ownership, to);
   }
 
-  #release(slot: SlotState, { waiting, handover }: Ownership, to: string | undefined): void {
+  #release(slot: SlotState, { pendingConfirmations, handover }: Ownership, to: string | undefined): void {
     const { effects, now, limits } = this.#context;
-    invariant(to === undefined || waiting.length === 0, 'no unconfirmed change when another node takes the slot');
+    invariant(
+      to === undefined || pendingConfirmations.length === 0,
+      'no unconfirmed change when another node takes the slot',
+    );
     slot.ownership = undefined;
     // Unconfirmed changes are carried over to this node's next term, which may still confirm them.
-    slot.carriedOverChanges = waiting.splice(0);
+    slot.carriedOverChanges = pendingConfirmations.splice(0);
     // To renew the term, take the slot over immediately. Otherwise give the next owner time to do so.
     slot.takeoverAt = to === undefined ? now : now + limits.backOffMs;
-    slot.offerAt = now + limits.askAgainMs;
-    slot.isOffered = to === undefined;
+    slot.nextReportAt = now + limits.retryMs;
+    slot.takesOverAtAnyRank = to === undefined;
     slot.presumedOwner = to;
     if (to !== undefined) {
       effects.count('handed-over');

@@ -32,7 +32,7 @@ export class Lease {
     const ageMs = now - this.#validFrom;
     if (ageMs < leaseMs || this.#isAlone) return 'valid';
     if (ageMs < leaseMs + leaseGraceMs) return 'doubtful';
-    return ageMs < overMs ? 'stale' : 'over';
+    return ageMs < leaseAgeMsMax ? 'stale' : 'over';
   }
 
   /**
@@ -48,7 +48,7 @@ export class Lease {
     const requestId = this.#nextRequestId;
     this.#nextRequestId += 1;
     this.#requests.set(requestId, now);
-    for (const [oldId, sentAt] of this.#requests) if (now - sentAt > overMs) this.#requests.delete(oldId);
+    for (const [oldId, sentAt] of this.#requests) if (now - sentAt > leaseAgeMsMax) this.#requests.delete(oldId);
     const isLate = now - this.#validFrom > lateMs;
     const grantor = this.#grantor;
     return {
@@ -67,7 +67,7 @@ export class Lease {
    * the age of a stale lease, the other node has lost sight of this one since the last renewal, and may have let others
    * take the slots. The lease is then over.
    */
-  checkWitness(seenMs: number, now: MonotonicMs): void {
+  endIfLostSightOf(seenMs: number, now: MonotonicMs): void {
     if (this.stateAt(now) === 'stale' && seenMs < now - this.#validFrom) this.#validFrom = Number.NEGATIVE_INFINITY;
   }
 
@@ -96,6 +96,6 @@ export const leaseMs = 500;
 /** For this long after a lease has expired, any node can renew it. */
 export const leaseGraceMs = 1000;
 /** The age at which a lease is over even without a response. */
-const overMs = 10_000;
+const leaseAgeMsMax = 10_000;
 /** Interval between lease requests. */
 export const leaseRequestMs = 200;

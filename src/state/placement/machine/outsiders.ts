@@ -6,7 +6,7 @@ import type { Source } from './slot-sources.js';
  * The newest change of a slot on each outsider, as the counter of the owner's term and the change's number; `undefined`
  * for an outsider that has not responded.
  */
-export type OutsideEnds = ReadonlyMap<string, SlotEnd | undefined>;
+export type NewestChangeByOutsider = ReadonlyMap<string, SlotEnd | undefined>;
 
 /**
  * Queries the *outsiders* of a role (one kind of keys): the live members that have a data directory but have not joined
@@ -19,16 +19,21 @@ export type OutsideEnds = ReadonlyMap<string, SlotEnd | undefined>;
  */
 export interface Outsiders {
   /** True while a response is probably still in flight. */
-  areAwaited(now: MonotonicMs): boolean;
-  endsOf(slot: number, now: MonotonicMs): OutsideEnds;
+  hasPendingResponses(now: MonotonicMs): boolean;
+  newestChangesOf(slot: number, now: MonotonicMs): NewestChangeByOutsider;
 }
 
 /**
  * The outsiders that may have later changes than the nodes from which the new owner would take the records (`chosen`).
  */
-export function findAhead(outside: OutsideEnds, chosen: readonly Source[]): readonly string[] {
+export function findOutsidersAhead(
+  newestByOutsider: NewestChangeByOutsider,
+  chosen: readonly Source[],
+): readonly string[] {
   const isCovered = ([counter, last]: SlotEnd): boolean =>
     // Compare by term counter first, and within a term by change number.
     chosen.some(([, { newest }]) => ((newest?.term.counter ?? 0) - counter || (newest?.last ?? 0) - last) >= 0);
-  return [...outside].filter(([, end]) => end === undefined || !isCovered(end)).map(([node]) => node);
+  return [...newestByOutsider]
+    .filter(([, newestChange]) => newestChange === undefined || !isCovered(newestChange))
+    .map(([node]) => node);
 }

@@ -6,12 +6,12 @@
  */
 export interface PlacementLimits {
   /** Interval at which a node repeats `ask` to nodes that have not promised. */
-  readonly askAgainMs: number;
+  readonly retryMs: number;
   /**
-   * Replaces `askAgainMs` for a node that is behind in reading its messages. Also the time after which the follower of
+   * Replaces `retryMs` for a node that is behind in reading its messages. Also the time after which the follower of
    * a background slot counts as silent.
    */
-  readonly askBehindMs: number;
+  readonly slowRetryMs: number;
   /** How long a node waits before it starts a takeover, after a refusal or when another node should take the slot. */
   readonly backOffMs: number;
   /** Time without a response after which a follower counts as silent, and another one is added. */
@@ -30,9 +30,9 @@ export interface PlacementLimits {
    * Interval at which a node that has records of a slot, but is neither its owner nor a follower, reports them to the
    * owner.
    */
-  readonly offerMs: number;
+  readonly nonFollowerReportMs: number;
   /** Interval at which a follower reports to the owner which changes it has. */
-  readonly copyOfferMs: number;
+  readonly followerReportMs: number;
   /** Timeout of a handover. After it, the owner aborts the handover and keeps serving. */
   readonly handoverMs: number;
   /** Max slots that an owner hands over concurrently. */
@@ -47,7 +47,7 @@ export interface PlacementLimits {
    * Max concurrent takeovers of background slots on one node. The next one begins only when one has ended, so a node
    * that responds slowly is not sent an ever-growing backlog of requests.
    */
-  readonly backgroundQuestionsMax: number;
+  readonly backgroundTakeoversMax: number;
   /**
    * Max background slots of an owner that get a new follower or owner concurrently, so that no queue grows on a node
    * that is short of CPU.
@@ -61,7 +61,7 @@ export interface PlacementLimits {
    */
   readonly partialMs: number;
   /** Size of the chunks in which records are sent. */
-  readonly pieceBytes: number;
+  readonly chunkBytes: number;
   /** Max bytes of unacknowledged chunks for one node. */
   readonly windowBytes: number;
   /** Max changes of one slot that wait for their confirmation. */
@@ -70,8 +70,8 @@ export interface PlacementLimits {
 
 /** The limits in production. */
 export const placementLimits: PlacementLimits = {
-  askAgainMs: 250,
-  askBehindMs: 3000,
+  retryMs: 250,
+  slowRetryMs: 3000,
   backOffMs: 1000,
   silentMs: 900,
   sparesMax: 2,
@@ -79,16 +79,16 @@ export const placementLimits: PlacementLimits = {
   confirmMs: 60_000,
   restoreMs: 10_000,
   settledMs: 5000,
-  offerMs: 1000,
-  copyOfferMs: 20_000,
+  nonFollowerReportMs: 1000,
+  followerReportMs: 20_000,
   handoverMs: 10_000,
   handoversMax: 32,
   emptyHandoversMax: 512,
-  backgroundQuestionsMax: 128,
+  backgroundTakeoversMax: 128,
   backgroundMovesMax: 128,
   startsMax: 160,
   partialMs: 86_400_000,
-  pieceBytes: 65_536,
+  chunkBytes: 65_536,
   windowBytes: 524_288,
   waitingMax: 65_536,
 };
@@ -98,13 +98,13 @@ export const placementLimits: PlacementLimits = {
  * timeouts are lengthened.
  */
 export function toSlowLimits(slowdown: number): PlacementLimits {
-  const { askAgainMs, askBehindMs, silentMs, restartMs, offerMs } = placementLimits;
+  const { retryMs, slowRetryMs, silentMs, restartMs, nonFollowerReportMs } = placementLimits;
   return {
     ...placementLimits,
-    askAgainMs: askAgainMs * slowdown,
-    askBehindMs: askBehindMs * slowdown,
+    retryMs: retryMs * slowdown,
+    slowRetryMs: slowRetryMs * slowdown,
     silentMs: silentMs * slowdown,
     restartMs: restartMs * slowdown,
-    offerMs: offerMs * slowdown,
+    nonFollowerReportMs: nonFollowerReportMs * slowdown,
   };
 }

@@ -30,7 +30,7 @@ export interface PlacementEffects {
  * Its own job is *leases*: short-lived assurances from other nodes that nobody has taken this node's slots over. It
  * grants them to the nodes that it sees (`ClusterView`), and requests its own every `leaseRequestMs`. Roles that are
  * not strict need a grant from any one node (`Lease`). Strict roles need one from each replica (`ReplicaLeases`). The
- * same request serves both. When all roles are idle, `rest` lets the driver tick less often.
+ * same request serves both. When all roles are idle, `tryIdle` lets the driver tick less often.
  *
  * Invariants:
  * - Before a slot message or a new grant is handled, the roles release their slots if the lease has been expired for
@@ -88,7 +88,7 @@ export class PlacementMachine {
     this.view.setPresent(nodes, now);
     if (nodes.size > 0) this.lease.setAlone(false, now);
     for (const [node, requestedAt] of this.#recentAskers) {
-      if (now - requestedAt > requesterMs) this.#recentAskers.delete(node);
+      if (now - requestedAt > recentAskerMs) this.#recentAskers.delete(node);
       else this.#sendView(node);
     }
   }
@@ -105,12 +105,12 @@ export class PlacementMachine {
     for (const role of this.roles.values()) role.reconnected(node, now);
   }
 
-  /** Called every `tickMs`, or after the delay that `rest` returned. */
+  /** Called every `tickMs`, or after the delay that `tryIdle` returned. */
   tick(now: MonotonicMs): void {
     const { view, lease } = this;
     // Only another node that has seen this one the whole time can renew a long-expired (stale) lease. With no other
     // node present, such a lease ends.
-    if (view.present.size === 0) lease.checkWitness(0, now);
+    if (view.present.size === 0) lease.endIfLostSightOf(0, now);
     this.#checkLease(now);
     if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
     // Allow half a tick for timer jitter, so that the request does not slip to the next tick.
@@ -125,9 +125,9 @@ export class PlacementMachine {
    * Called after a tick when there has been no activity for a while. Returns how long the next tick may be delayed, or
    * `undefined` if work is left. All leases stay valid during that delay, so no call waits for one.
    */
-  rest(now: MonotonicMs): number | undefined {
+  tryIdle(now: MonotonicMs): number | undefined {
     if (!this.view.isReady) return undefined;
-    let pauseMs = restMs;
+    let pauseMs = idleTickMs;
     for (const { isIdle, context } of this.roles.values()) {
       if (!isIdle) return undefined;
       if (context.settings.lease && this.view.present.size > 0) pauseMs = leaseRequestMs;
@@ -146,14 +146,16 @@ export class PlacementMachine {
   receiveNode(from: string, message: NodeMessage, now: MonotonicMs): void {
     switch (message.kind) {
       case 'lease': {
-        const { question } = message;
+        const { question: requestId } = message;
         const seenMs = this.view.seenMsOf(from, now);
-        if (this.view.grantLease(from, now)) this.#effects.sendNode(from, { kind: 'leased', question, seenMs });
+        if (this.view.grantLease(from, now)) {
+          this.#effects.sendNode(from, { kind: 'leased', question: requestId, seenMs });
+        }
         return;
       }
       case 'leased':
         // Check first: a late grant must not hide that the previous lease is over.
-        this.lease.checkWitness(message.seenMs, now);
+        this.lease.endIfLostSightOf(message.seenMs, now);
         this.#checkLease(now);
         this.lease.granted(message.question, from);
         this.#replicaGranted(from, message, now);
@@ -190,7 +192,7 @@ export class PlacementMachine {
     now: MonotonicMs,
   ): void {
     const { slot, term } = request;
-    const response: SlotMessage = this.view.hasOpenLease(now)
+    const response: SlotMessage = this.view.mayRemovedNodeHaveLease(now)
       ? { kind: 'wait', slot, term }
       : { kind: 'promise', slot, term, history: noHistory };
     this.#effects.sendSlot(from, role, response);
@@ -209,10 +211,10 @@ export class PlacementMachine {
     const haveAllResponded = this.#awaitedGrants.size === 0;
     // The request goes to all nodes if the lease is older than the third argument. While the node is idle and all
     // grants arrive, an older lease is normal, so that limit is raised.
-    const { question, nodes } = this.lease.request(
+    const { question: requestId, nodes } = this.lease.request(
       now,
       present,
-      haveAllResponded && skippedRequests > 0 ? 2 * restMs : undefined,
+      haveAllResponded && skippedRequests > 0 ? 2 * idleTickMs : undefined,
     );
     const strictRoles = this.#strictRoles;
     if (!haveAllResponded) this.#effects.woken?.();
@@ -224,19 +226,19 @@ export class PlacementMachine {
       const isReplica = strictRoles.some(({ context }) => context.peers.has(node));
       if (!isReplica) this.#replicaLeases.remove(node);
       // If the node's lease lapses with this request, the strict roles must check their replicas again.
-      else if (this.#replicaLeases.requested(node, question, skippedRequests)) {
-        for (const role of strictRoles) role.review(now);
+      else if (this.#replicaLeases.recordRequest(node, requestId, skippedRequests)) {
+        for (const role of strictRoles) role.invalidateAllSlots(now);
       }
       if (!isReplica && !nodes.includes(node)) continue;
       this.#awaitedGrants.add(node);
-      this.#effects.sendNode(node, { kind: 'lease', question });
+      this.#effects.sendNode(node, { kind: 'lease', question: requestId });
     }
   }
 
   /** Lengthens the timeouts of all roles when most nodes respond slowly. */
   #adaptLimits(): void {
     const previousSlowdown = this.#replicaLeases.slowdown;
-    this.#replicaLeases.adapt();
+    this.#replicaLeases.updateSlowdown();
     const { slowdown } = this.#replicaLeases;
     if (slowdown === previousSlowdown) return;
     const limits = toSlowLimits(slowdown);
@@ -247,13 +249,20 @@ export class PlacementMachine {
    * Records a grant for the strict roles, and lets them check their replicas if that changes anything. If the result is
    * `broken`, the grantor had lost sight of this node, so replication to it restarts as after a reconnect.
    */
-  #replicaGranted(from: string, { question, seenMs }: NodeMessage & { kind: 'leased' }, now: MonotonicMs): void {
-    const sentAt = this.lease.sentAtOf(question);
-    const result = sentAt === undefined ? 'same' : this.#replicaLeases.granted(from, { question, sentAt, seenMs }, now);
+  #replicaGranted(
+    from: string,
+    { question: requestId, seenMs }: NodeMessage & { kind: 'leased' },
+    now: MonotonicMs,
+  ): void {
+    const sentAt = this.lease.sentAtOf(requestId);
+    const result =
+      sentAt === undefined
+        ? 'same'
+        : this.#replicaLeases.recordGrant(from, { question: requestId, sentAt, seenMs }, now);
     if (result === 'same') return;
     for (const role of this.#strictRoles) {
       if (result === 'broken') role.reconnected(from, now);
-      role.review(now);
+      role.invalidateAllSlots(now);
     }
   }
 
@@ -287,10 +296,10 @@ export const tickMs = 100;
  * Tick interval of an idle node. It is one second shorter than `replicaLeaseMs`, so the leases of strict roles stay
  * valid. The lease of other roles is too short for it, so a node that needs that lease ticks every `leaseRequestMs`.
  */
-const restMs = 500;
+const idleTickMs = 500;
 
 /**
  * How long a node that sent `ask` is notified of view changes. A new owner starts within this time, or sends `ask`
  * again.
  */
-const requesterMs = 10_000;
+const recentAskerMs = 10_000;

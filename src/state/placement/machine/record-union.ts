@@ -108,10 +108,10 @@ export class RecordUnion {
         left.since - right.since || left.outvoted - right.outvoted || compareVersions(right.record, left.record),
     );
     const leastMissing = ranked[0]?.since;
-    return ranked.map(({ record, since }) => ({
+    return ranked.map(({ record, since: missingSince }) => ({
       value: record.value,
       writer: record.term.node,
-      isPartial: since !== leastMissing,
+      isPartial: missingSince !== leastMissing,
     }));
   }
 }

@@ -2,9 +2,9 @@ import type { MonotonicMs } from '../../../base/clock.js';
 
 interface ReplicaLease {
   /** The ID of the last request that the node granted. IDs are consecutive. */
-  question: number;
+  lastGrantedId: number;
   /** When the last granted request was sent. The lease counts from then. */
-  heldFrom: number;
+  validFrom: number;
   /**
    * The time up to which the grantor has certainly not helped another node take over the slots that it replicates for
    * this one; `-Infinity` before its first grant. Each grant that shows unbroken contact advances it. After a break,
@@ -44,7 +44,7 @@ export class ReplicaLeases {
    * Updates `slowdown` before each request. The lower median ignores a minority of slow nodes. A single other node is
    * ignored too, because it may be the slow one.
    */
-  adapt(): void {
+  updateSlowdown(): void {
     const times = Array.from(this.#leases.values(), ({ roundTripMs }) => roundTripMs).toSorted((a, b) => a - b);
     const medianMs = times.length < 2 ? 0 : (times[(times.length - 1) >> 1] ?? 0);
     this.#slowdown = Math.max(1, Math.min(slowdownMax, medianMs / normalRoundTripMs), this.#slowdown * slowdownDecay);
@@ -52,7 +52,7 @@ export class ReplicaLeases {
 
   isValid(node: string, now: MonotonicMs): boolean {
     const lease = this.#leases.get(node);
-    return lease !== undefined && now - lease.heldFrom < replicaLeaseMs;
+    return lease !== undefined && now - lease.validFrom < replicaLeaseMs;
   }
 
   /**
@@ -69,7 +69,7 @@ export class ReplicaLeases {
    * requests.
    */
   isBehind(node: string, sentAt: MonotonicMs): boolean {
-    return (this.#leases.get(node)?.heldFrom ?? sentAt) < sentAt;
+    return (this.#leases.get(node)?.validFrom ?? sentAt) < sentAt;
   }
 
   /**
@@ -77,11 +77,11 @@ export class ReplicaLeases {
    * node omitted while it was idle. They count as missed until the next grant, so that an idle node notices a failed
    * replica as early as a busy one.
    */
-  requested(node: string, requestId: number, skipped = 0): boolean {
+  recordRequest(node: string, requestId: number, skipped = 0): boolean {
     const never = Number.NEGATIVE_INFINITY;
     const lease = this.#leases.get(node) ?? {
-      question: requestId,
-      heldFrom: never,
+      lastGrantedId: requestId,
+      validFrom: never,
       trustedAt: never,
       skipped: 0,
       isLapsed: false,
@@ -89,7 +89,7 @@ export class ReplicaLeases {
     };
     this.#leases.set(node, lease);
     lease.skipped += skipped;
-    if (lease.isLapsed || requestId - lease.question + lease.skipped <= missedRequestsMax * this.#slowdown) {
+    if (lease.isLapsed || requestId - lease.lastGrantedId + lease.skipped <= missedRequestsMax * this.#slowdown) {
       return false;
     }
     lease.isLapsed = true;
@@ -103,9 +103,13 @@ export class ReplicaLeases {
    * - `back` if the lease had lapsed and is now valid again;
    * - `same` otherwise.
    */
-  granted(
+  recordGrant(
     node: string,
-    { question, sentAt, seenMs }: { readonly question: number; readonly sentAt: number; readonly seenMs: number },
+    {
+      question: requestId,
+      sentAt,
+      seenMs,
+    }: { readonly question: number; readonly sentAt: number; readonly seenMs: number },
     now: MonotonicMs,
   ): 'broken' | 'back' | 'same' {
     const lease = this.#leases.get(node);
@@ -115,10 +119,10 @@ export class ReplicaLeases {
     const isBroken = now - seenMs > lease.trustedAt;
     const hasRecovered = lease.isLapsed && now - sentAt < replicaLeaseMs;
     lease.trustedAt = isBroken ? now : Math.max(lease.trustedAt, sentAt);
-    lease.question = Math.max(lease.question, question);
+    lease.lastGrantedId = Math.max(lease.lastGrantedId, requestId);
     lease.skipped = 0;
     lease.roundTripMs = now - sentAt;
-    lease.heldFrom = Math.max(lease.heldFrom, sentAt);
+    lease.validFrom = Math.max(lease.validFrom, sentAt);
     if (hasRecovered) lease.isLapsed = false;
     if (isBroken) return 'broken';
     return hasRecovered ? 'back' : 'same';

@@ -5,7 +5,7 @@
  * that is being written. `RoleMachine` calls these functions.
  */
 import { invariant } from '../../../base/assert.js';
-import { isInSync, isApart, isResponsive, isListed } from './confirmations.js';
+import { isInSync, isOnSuitableHost, isResponsive, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';
 import type { SlotClaim } from './strict-ledger.js';
@@ -18,7 +18,7 @@ import type { SlotClaim } from './strict-ledger.js';
  * follower has restarted, the list is written again even if the names are the same. That follower may have helped
  * another node take over meanwhile, and the compare-and-set would reveal that.
  */
-export function listReplicas(
+export function updateReplicaList(
   context: RoleContext,
   slot: SlotState,
   ownership: Ownership,
@@ -31,10 +31,10 @@ export function listReplicas(
   if (strict.proposed !== undefined || ownership.stored < 0) return false;
   const inSync = chooseFollowers(context, ownership);
   if (inSync === undefined) return false;
-  const { entry } = strict;
+  const { claim: currentClaim } = strict;
   // With no in-sync follower, the only possible update is to clear `isLeased`, the flag that says that the owner serves
   // only while every listed replica grants it a lease.
-  if (inSync.length === 0 && !(entry.isLeased && mayServeAlone(context, ownership))) return false;
+  if (inSync.length === 0 && !(currentClaim.isLeased && mayServeAlone(context, ownership))) return false;
   if (inSync.length > 0 && isListUpToDate(strict, inSync)) return true;
   const replicas = [context.self, ...inSync.map(({ node }) => node)];
   // An epoch identifies one run of a node's process, so the next owner can see whether a replica has restarted.
@@ -43,14 +43,14 @@ export function listReplicas(
   // long as its registry session lasts, and the next owner must wait until that session has ended.
   const claim: SlotClaim =
     inSync.length === 0
-      ? { ...entry, isLeased: false }
-      : { term, session: entry.session, holders: replicas, epochs, listedIn: term.counter, isLeased: true };
+      ? { ...currentClaim, isLeased: false }
+      : { term, session: currentClaim.session, holders: replicas, epochs, listedIn: term.counter, isLeased: true };
   // The write may take effect even if its response is lost, so each of these replicas must be fit to take over now.
   invariant(
     inSync.every((one) => isInSync(ownership, one)),
     'that a listed replica has every confirmed change',
   );
-  propose(context, slot, { ownership, strict, claim, copies: inSync }, onWritten);
+  propose(context, slot, { ownership, strict, claim, listedFollowers: inSync }, onWritten);
   return false;
 }
 
@@ -70,32 +70,37 @@ export function renewClaim(
   const { strict } = ownership;
   const session = context.ledger?.session;
   if (strict === undefined || strict.proposed !== undefined || session === undefined) return;
-  propose(context, slot, { ownership, strict, claim: { ...strict.entry, session }, copies: strict.listed }, onWritten);
+  propose(
+    context,
+    slot,
+    { ownership, strict, claim: { ...strict.claim, session }, listedFollowers: strict.listed },
+    onWritten,
+  );
 }
 
 interface Proposal {
   readonly ownership: Ownership;
   readonly strict: StrictOwnership;
   readonly claim: SlotClaim;
-  readonly copies: readonly Follower[];
+  readonly listedFollowers: readonly Follower[];
 }
 
 /**
- * Writes a claim by compare-and-set. `copies` are the followers that it lists; if there are none, the old list stays.
+ * Writes a claim by compare-and-set. `listedFollowers` are the followers that it lists; if there are none, the old list stays.
  */
 function propose(
   context: RoleContext,
   slot: SlotState,
-  { ownership, strict, claim, copies }: Proposal,
+  { ownership, strict, claim, listedFollowers }: Proposal,
   onWritten: (isDone: boolean) => void,
 ): void {
-  strict.proposed = copies;
-  context.ledger?.write(slot.index, claim, strict.entry.revision, (next, now) => {
+  strict.proposed = listedFollowers;
+  context.ledger?.write(slot.index, claim, strict.claim.revision, (next, now) => {
     if (slot.ownership !== ownership) return;
     context.wake(now);
     if (next !== undefined) {
-      strict.entry = next;
-      if (copies.length > 0) strict.listed = copies;
+      strict.claim = next;
+      if (listedFollowers.length > 0) strict.listed = listedFollowers;
       strict.proposed = undefined;
     }
     onWritten(next !== undefined);
@@ -112,8 +117,8 @@ function chooseFollowers(context: RoleContext, ownership: Ownership): readonly F
   const responding = ownership.followers.values().filter((one) => !one.isRetiring && !replicaLeases.isLapsed(one.node));
   const inSync = responding.filter((one) => isInSync(ownership, one) && replicaLeases.isValid(one.node, now));
   const healthy = inSync.filter(({ node }) => node !== degradedFollower);
-  if (degradedFollower !== undefined && healthy.some(({ node }) => isApart(context, node))) return healthy;
-  const hasFollowerApart = inSync.some(({ node }) => isApart(context, node));
+  if (degradedFollower !== undefined && healthy.some(({ node }) => isOnSuitableHost(context, node))) return healthy;
+  const hasFollowerApart = inSync.some(({ node }) => isOnSuitableHost(context, node));
   if (hasFollowerApart && inSync.length >= settings.copies - 1) return inSync;
   if (responding.some((one) => !inSync.includes(one) && isResponsive(one))) return undefined;
   return hasFollowerApart ? inSync : [];
@@ -130,8 +135,11 @@ function mayServeAlone({ settings, replicaLeases }: RoleContext, { followers }: 
 }
 
 function isListUpToDate(strict: StrictOwnership, inSync: readonly Follower[]): boolean {
-  const { entry, listed } = strict;
+  const { claim: currentClaim, listed } = strict;
   return (
-    isListed(strict) && entry.isLeased && inSync.length === listed.length && inSync.every((one) => listed.includes(one))
+    isListed(strict) &&
+    currentClaim.isLeased &&
+    inSync.length === listed.length &&
+    inSync.every((one) => listed.includes(one))
   );
 }

@@ -1,5 +1,12 @@
 import { invariant } from '../../../base/assert.js';
-import { confirmChanges, confirmWhenStored, isInSync, isApart, isComplete, isListed } from './confirmations.js';
+import {
+  confirmChanges,
+  confirmWhenStored,
+  isInSync,
+  isOnSuitableHost,
+  isFullyReplicated,
+  isListed,
+} from './confirmations.js';
 import { type History, noHistory } from './history.js';
 import { completes } from './partial-terms.js';
 import type { KeyChange } from './placement-messages.js';
@@ -14,7 +21,7 @@ import type { Transfers } from './transfers.js';
  *
  * A follower is `greeted` when `follow` was sent. Its `holding` response has its *history*, a summary of the changes
  * that it has. It is then `queued` for a transfer, `loading` while it gets the records, and `live` from its first
- * acknowledgement (`held`) on. Each attempt has a number, and responses to an older one are ignored. If a follower is
+ * acknowledgement (`acknowledgedNumber`) on. Each attempt has a number, and responses to an older one are ignored. If a follower is
  * silent, the next node in rank is added; after `restartMs` its attempt starts again.
  *
  * Invariants:
@@ -37,7 +44,7 @@ export class Replicator {
    */
   begin(slot: SlotState, ownership: Ownership): void {
     const { settings, view } = this.#context;
-    for (const [node, history] of ownership.taken) {
+    for (const [node, history] of ownership.historiesAtTakeover) {
       const isSame = history.newest !== undefined && history.equals(slot.contents.history);
       if (!isSame || settings.copies === 1 || !view.present.has(node)) continue;
       this.#sendEmptyTransfer(slot, this.follow(slot, ownership, node));
@@ -52,14 +59,14 @@ export class Replicator {
     if (followers.only === undefined) {
       for (const follower of followers.values()) this.#sendChanges(slot, follower, changes);
     } else this.#sendChanges(slot, followers.only, changes);
-    this.wait(slot, ownership, done);
+    this.whenConfirmed(slot, ownership, done);
     confirmWhenStored(this.#context, slot, ownership);
   }
 
   /** Calls `done` when all changes so far are confirmed. */
-  wait(slot: SlotState, ownership: Ownership, done: WaitingChange['done']): void {
-    if (ownership.waiting.length === 0) ownership.progressAt = this.#context.now;
-    ownership.waiting.push({ number: slot.contents.number, done });
+  whenConfirmed(slot: SlotState, ownership: Ownership, done: WaitingChange['done']): void {
+    if (ownership.pendingConfirmations.length === 0) ownership.progressAt = this.#context.now;
+    ownership.pendingConfirmations.push({ number: slot.contents.number, done });
     // The revisions differ if the followers have not been checked since the nodes or settings last changed.
     if (ownership.reconciledRevision !== this.#context.revision) this.#prioritizeTransfers(ownership);
   }
@@ -73,7 +80,7 @@ export class Replicator {
     const responding = followers.values().filter(({ node, isSilent }) => !isSilent && desired.includes(node));
     // At least one follower on a suitable host must be responding, unless the owner may confirm changes alone.
     const isEnough =
-      responding.some((one) => isApart(this.#context, one.node)) ||
+      responding.some((one) => isOnSuitableHost(this.#context, one.node)) ||
       (desired.length === 0 && this.#context.settings.confirmAlone);
     const areLive = isEnough && responding.every((one) => one.phase === 'live');
     const areInSync = areLive && responding.every((one) => isInSync(ownership, one));
@@ -97,7 +104,7 @@ export class Replicator {
       attempt: this.#context.nextAttempt(),
       phase: 'greeted',
       // Nothing is acknowledged yet, and the response to `follow` is outstanding from now on.
-      held: -1,
+      acknowledgedNumber: -1,
       awaitedSince: now,
       isSilent: ownership.followers.get(node)?.isSilent ?? false,
       isRetiring: false,
@@ -135,18 +142,18 @@ export class Replicator {
     if (history.equals(ownHistory)) this.#sendEmptyTransfer(slot, follower);
     // Skip the records that the follower already has. Send everything if it has changes that the owner does not have,
     // or if an earlier transfer has failed.
-    else this.#sendRecords(slot, ownership, follower, isCovered && !ownership.sendsAll ? history : noHistory);
+    else this.#sendRecords(slot, ownership, follower, isCovered && !ownership.hasTransferFailed ? history : noHistory);
     return true;
   }
 
-  /** Handles `held`: a follower has all changes up to a number. */
+  /** Handles `acknowledgedNumber`: a follower has all changes up to a number. */
   onHeld(slot: SlotState, ownership: Ownership, from: string, message: { attempt: number; number: number }): void {
     const follower = ownership.followers.get(from);
     if (follower?.attempt !== message.attempt) return;
     follower.phase = 'live';
     follower.isSilent = false;
-    follower.held = Math.max(follower.held, message.number);
-    follower.awaitedSince = follower.held < slot.contents.number ? this.#context.now : undefined;
+    follower.acknowledgedNumber = Math.max(follower.acknowledgedNumber, message.number);
+    follower.awaitedSince = follower.acknowledgedNumber < slot.contents.number ? this.#context.now : undefined;
     confirmChanges(this.#context, ownership);
   }
 
@@ -171,7 +178,7 @@ export class Replicator {
     // A node that has just returned may get the slot soon. If it keeps its old records, it needs only what changed.
     if (this.#context.ranking.isNew(from) || mayBeListed(ownership, from)) return;
     const isReconciled = ownership.reconciledRevision === this.#context.revision;
-    if (isReconciled && isComplete(this.#context, ownership)) this.#dismiss(slot, ownership, from, history);
+    if (isReconciled && isFullyReplicated(this.#context, ownership)) this.#dismiss(slot, ownership, from, history);
   }
 
   /**
@@ -198,11 +205,17 @@ export class Replicator {
     const outstandingMs = now - (follower.awaitedSince ?? now);
     // A follower that is getting a transfer owes no response until the last chunk. If changes are waiting for it, judge
     // it by how long it takes to acknowledge chunks instead.
-    const isAwaited = follower.transfer !== undefined && ownership.waiting.length > 0;
-    if ((isAwaited ? this.#transfers.silenceMsOf(follower.node) : outstandingMs) < limits.silentMs) return;
+    const areChangesWaitingForTransfer = follower.transfer !== undefined && ownership.pendingConfirmations.length > 0;
+    if ((areChangesWaitingForTransfer ? this.#transfers.silenceMsOf(follower.node) : outstandingMs) < limits.silentMs) {
+      return;
+    }
     // A background slot is empty and has no call waiting. Its messages queue behind those of thousands of others, so
     // its follower gets more time.
-    if (outstandingMs < limits.askBehindMs && ownership.waiting.length === 0 && this.#context.isBackground(slot)) {
+    if (
+      outstandingMs < limits.slowRetryMs &&
+      ownership.pendingConfirmations.length === 0 &&
+      this.#context.isBackground(slot)
+    ) {
       return;
     }
     if (!follower.isSilent) effects.count('copy-silent');
@@ -211,7 +224,7 @@ export class Replicator {
       follower.awaitedSince = now;
       this.#sendFollow(slot, ownership, follower);
     } else if (outstandingMs >= limits.restartMs) {
-      ownership.sendsAll ||= follower.phase === 'loading';
+      ownership.hasTransferFailed ||= follower.phase === 'loading';
       this.follow(slot, ownership, follower.node);
     }
   }
@@ -229,7 +242,7 @@ export class Replicator {
     this.#context.effects.send(follower.node, { kind: 'records', ...chunk, history, keep: true });
   }
 
-  #sendRecords(slot: SlotState, ownership: Ownership, follower: Follower, known: History): void {
+  #sendRecords(slot: SlotState, ownership: Ownership, follower: Follower, receiverHistory: History): void {
     const { node, attempt } = follower;
     const isCurrent = (): boolean => slot.ownership?.followers.get(node) === follower;
     const onSent = (isLast: boolean): void => {
@@ -240,19 +253,21 @@ export class Replicator {
     };
     follower.phase = 'queued';
     follower.awaitedSince = undefined;
-    follower.transfer = { slot, to: node, attempt, known, isCurrent, onSent };
+    follower.transfer = { slot, to: node, attempt, receiverHistory, isCurrent, onSent };
     this.#transfers.add(follower.transfer, 'move');
     this.#prioritizeTransfers(ownership);
   }
 
   /** Raises the priority of the slot's transfers if no follower is ready to acknowledge changes. */
-  #prioritizeTransfers({ followers, waiting }: Ownership): void {
+  #prioritizeTransfers({ followers, pendingConfirmations }: Ownership): void {
     if (this.#context.settings.copies === 1) return;
     for (const { phase, transfer, isSilent } of followers.values()) {
       if (phase !== 'greeted' && transfer === undefined && !isSilent) return;
     }
     for (const { transfer } of followers.values()) {
-      if (transfer !== undefined) this.#transfers.raise(transfer, waiting.length > 0 ? 'awaited' : 'repair');
+      if (transfer !== undefined) {
+        this.#transfers.raise(transfer, pendingConfirmations.length > 0 ? 'awaited' : 'repair');
+      }
     }
   }
 
@@ -267,19 +282,24 @@ export class Replicator {
 }
 
 /** True if a node has changes that the owner is missing. */
-function needsNewTerm({ strict, taken }: Ownership, ownHistory: History, node: string, history: History): boolean {
+function needsNewTerm(
+  { strict, historiesAtTakeover }: Ownership,
+  ownHistory: History,
+  node: string,
+  history: History,
+): boolean {
   // A strict slot takes over from a replica with all confirmed changes, so a change that the owner is missing was never
   // confirmed.
   if (strict !== undefined) return false;
   // The owner began its term without the records of earlier owners, and its history is marked as partial. This node has
   // those records, or shows that there were none, so a new term can clear the mark.
-  if (completes(history, ownHistory) && taken.get(node)?.newest === undefined) return true;
+  if (completes(history, ownHistory) && historiesAtTakeover.get(node)?.newest === undefined) return true;
   // The node has changes that the owner lacks. If it reported the same history at the takeover, they were considered
   // then, and another term would gain nothing.
-  return !ownHistory.covers(history) && taken.get(node)?.equals(history) !== true;
+  return !ownHistory.covers(history) && historiesAtTakeover.get(node)?.equals(history) !== true;
 }
 
 /** True if the registry may list the node as a replica. */
 function mayBeListed({ strict }: Ownership, node: string): boolean {
-  return strict !== undefined && (!isListed(strict) || strict.entry.holders.includes(node));
+  return strict !== undefined && (!isListed(strict) || strict.claim.holders.includes(node));
 }

@@ -50,7 +50,7 @@ export interface RoleEffects {
   /** There was activity, so the driver must call `tick` regularly for a while. */
   woken?(): void;
   /** A strict slot continues without replicas that are declared lost, and that may have had more changes. */
-  gaveUp?(nodes: readonly string[]): void;
+  continuedWithoutReplicas?(nodes: readonly string[]): void;
   count(event: PlacementEvent): void;
 }
 
@@ -106,7 +106,7 @@ export class RoleContext {
   /** True while this node waits for the nodes recorded in its data directory, because they may have newer records. */
   isRestoring = false;
   /** True if some nodes recorded in the data directory did not return in time after a restart. */
-  missesMembers = false;
+  areRecordedMembersMissing = false;
   /** In a strict role with records: the absent nodes that may have records too. */
   absent: readonly string[] = [];
   /** Queries the *outsiders*: cluster members that have a data directory but have not joined the role. */
@@ -121,7 +121,7 @@ export class RoleContext {
    */
   degradedFollower: string | undefined;
   /** True while another node of the role differs in `strict`, and one of the two is about to change. */
-  isMixed = false;
+  hasMixedModes = false;
   /** Whether this node was recently in the majority or the minority of a partition. */
   standing: Standing = 'unknown';
   readonly sessionGap: SessionGap = new SessionGap();
@@ -176,7 +176,7 @@ export class RoleContext {
   /** True if this node may become the owner of slots now. */
   get mayOwn(): boolean {
     const hasSession = this.ledger === undefined || this.ledger.session !== undefined;
-    const isAble = !this.isRestoring && !this.isClosing && !this.isStandingBy && !this.isMixed;
+    const isAble = !this.isRestoring && !this.isClosing && !this.isStandingBy && !this.hasMixedModes;
     return this.view.isReady && isAble && hasSession && !this.isStale;
   }
 
@@ -219,13 +219,13 @@ export class RoleContext {
     if (strict === undefined) {
       return this.ledger === undefined && (!this.settings.lease || this.lease.stateAt(now) === 'valid');
     }
-    const { entry, listed, proposed } = strict;
-    if (entry.session !== this.ledger?.session) return false;
+    const { claim, listed, proposed } = strict;
+    if (claim.session !== this.ledger?.session) return false;
     // While a new list is being written, the registry may have either list.
     if (proposed !== undefined && !this.#hasLeases(ownership, proposed, now)) return false;
     // If the claim is not leased, the owner relies on its session alone. Otherwise it needs a lease from every listed
     // follower.
-    return !entry.isLeased || (listed.length > 0 && this.#hasLeases(ownership, listed, now));
+    return !claim.isLeased || (listed.length > 0 && this.#hasLeases(ownership, listed, now));
   }
 
   standingOf(node: string): Standing {

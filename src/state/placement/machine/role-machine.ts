@@ -2,12 +2,12 @@ import { must } from '../../../base/assert.js';
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { RateLimit } from '../../../base/time/rate-limit.js';
 import { BackgroundMoves } from './background-moves.js';
-import { confirmChanges, isComplete } from './confirmations.js';
+import { confirmChanges, isFullyReplicated } from './confirmations.js';
 import { Replicator } from './replicator.js';
 import { Followings } from './following.js';
 import { Handovers } from './handovers.js';
 import { noHistory } from './history.js';
-import { listReplicas, renewClaim } from './replica-list.js';
+import { updateReplicaList, renewClaim } from './replica-list.js';
 import type { KeyChange, RecordsMessage, SlotMessage } from './placement-messages.js';
 import { type Candidate, Ranking } from './ranking.js';
 import type { RoleContext } from './role-context.js';
@@ -45,8 +45,8 @@ export class RoleMachine {
   readonly #followings: Followings;
   readonly #handovers: Handovers;
   readonly #takeoverScheduler: TakeoverScheduler;
-  readonly #moves: BackgroundMoves;
-  readonly #step = new StepBudget(() => this.context.effects.paused());
+  readonly #backgroundMoves: BackgroundMoves;
+  readonly #stepBudget = new StepBudget(() => this.context.effects.paused());
   /**
    * Slots that had an input since the last tick, or are waiting for something. Unless the whole role is affected, a
    * tick visits only these. Each has `isDue` set.
@@ -57,27 +57,27 @@ export class RoleMachine {
   /** The registry session at the last full scan. A different one causes another scan. */
   #session: string | undefined;
   /** The role's settings at the last `setCandidates`, as JSON, to detect a change. */
-  #settings = '';
+  #lastSettingsJson = '';
 
-  constructor(context: RoleContext, budget: RateLimit) {
+  constructor(context: RoleContext, transferRateLimit: RateLimit) {
     this.context = context;
     this.#takeovers = new Takeovers(context, (slot, ownership) => {
       this.#replicator.begin(slot, ownership);
       context.effects.loaded(slot.index);
       this.#reconcile(slot);
     });
-    this.#transfers = new Transfers(context, budget, this.#step);
+    this.#transfers = new Transfers(context, transferRateLimit, this.#stepBudget);
     this.#replicator = new Replicator(context, this.#transfers);
     this.#followings = new Followings(context);
     this.#handovers = new Handovers(context);
-    this.#takeoverScheduler = new TakeoverScheduler(context, this.#step, (slot) => this.#reconcile(slot));
-    this.#moves = new BackgroundMoves(context, (slot) => this.#reconcile(slot));
+    this.#takeoverScheduler = new TakeoverScheduler(context, this.#stepBudget, (slot) => this.#reconcile(slot));
+    this.#backgroundMoves = new BackgroundMoves(context, (slot) => this.#reconcile(slot));
   }
 
   /** True if the last tick left nothing to do. */
   get isIdle(): boolean {
     const { now, idleUntil } = this.context;
-    return now < idleUntil && this.#due.length === 0 && this.#transfers.isIdle && this.#moves.isIdle;
+    return now < idleUntil && this.#due.length === 0 && this.#transfers.isIdle && this.#backgroundMoves.isIdle;
   }
 
   /** Sets the nodes that can own slots, and runs a tick. */
@@ -89,16 +89,16 @@ export class RoleMachine {
     // Most updates from other nodes change neither ranking nor settings, so the slots need not be reconciled again.
     // Strict slots always must be, because they also depend on each node's epoch (which changes at a restart) and
     // announced status.
-    if (isSame && settings === this.#settings && context.ledger === undefined) context.stayAwake(now);
-    else this.review(now);
-    this.#settings = settings;
+    if (isSame && settings === this.#lastSettingsJson && context.ledger === undefined) context.stayAwake(now);
+    else this.invalidateAllSlots(now);
+    this.#lastSettingsJson = settings;
     // Ranking the nodes for every slot makes this tick expensive, so it starts only a fifth of the usual number of new
     // followers.
     this.tick(now, context.limits.startsMax / 5);
   }
 
   /** Makes the next tick reconcile all slots again, because something that they depend on has changed. */
-  review(now: MonotonicMs): void {
+  invalidateAllSlots(now: MonotonicMs): void {
     this.context.wake(now);
     this.context.revision += 1;
   }
@@ -113,12 +113,12 @@ export class RoleMachine {
     const degraded = ranking.size > settings.copies ? undefined : nodes.find((node) => node !== self);
     if (degraded === this.context.degradedFollower) return;
     this.context.degradedFollower = degraded;
-    this.review(now);
+    this.invalidateAllSlots(now);
   }
 
   /** The role has become strict, or has ceased to be. Each owned slot begins a new term. */
   modeChanged(now: MonotonicMs): void {
-    this.review(now);
+    this.invalidateAllSlots(now);
     for (const slot of this.context.slots) {
       slot.takeover = undefined;
       if (slot.ownership !== undefined) this.#handovers.renew(slot, slot.ownership);
@@ -134,7 +134,7 @@ export class RoleMachine {
     context.now = now;
     if (context.ledger === undefined || context.ledger.session !== undefined) context.sessionGap.end();
     else context.sessionGap.continue(context.otherNodes, now);
-    this.#step.beginStep();
+    this.#stepBudget.beginStep();
     this.#transfers.tick();
     this.#handovers.tick();
     this.#takeoverScheduler.tick();
@@ -144,7 +144,7 @@ export class RoleMachine {
     // one tick. A leaving node has no time to spread them out.
     if (context.ranking.has(context.self)) this.#reconcileThrottled(urgent, startsMax);
     else this.#reconcileNonEmptyFirst(urgent);
-    this.#moves.tick();
+    this.#backgroundMoves.tick();
     this.#takeoverScheduler.proceed();
     // If the compaction of the record memory has more steps to do, keep the role from becoming idle.
     if (slots.length > 0 && context.memory.compact(context.slots)) context.idleUntil = 0;
@@ -156,7 +156,7 @@ export class RoleMachine {
    */
   proceed(now: MonotonicMs): void {
     this.context.stayAwake(now);
-    this.#step.beginStep();
+    this.#stepBudget.beginStep();
     this.#takeoverScheduler.proceed();
     this.#transfers.tick();
   }
@@ -191,8 +191,8 @@ export class RoleMachine {
       slot.takeover = undefined;
       if (slot.ownership === undefined) continue;
       // This node tries to take the slot again whatever its rank, and its unconfirmed changes wait for that term.
-      slot.carriedOverChanges = slot.ownership.waiting.splice(0);
-      slot.isOffered = true;
+      slot.carriedOverChanges = slot.ownership.pendingConfirmations.splice(0);
+      slot.takesOverAtAnyRank = true;
       this.#releaseAsLost(slot, slot.ownership);
     }
   }
@@ -221,7 +221,7 @@ export class RoleMachine {
       if (slot.following?.owner === node) {
         // The owner is gone, so report this node's records to the next owner without delay.
         slot.following = undefined;
-        slot.offerAt = 0;
+        slot.nextReportAt = 0;
       }
       this.#takeovers.nodeGone(slot, node);
     }
@@ -234,7 +234,7 @@ export class RoleMachine {
     for (const slot of this.context.slots) {
       const { ownership } = slot;
       if (ownership?.followers.has(node) === true) this.#replicator.follow(slot, ownership, node);
-      if (slot.following?.owner === node) slot.offerAt = 0;
+      if (slot.following?.owner === node) slot.nextReportAt = 0;
       // A background slot repeats its takeover request (`ask`) only rarely, so have it sent again now.
       if (this.context.isBackground(slot)) slot.takeover?.askedAt.delete(node);
     }
@@ -281,7 +281,7 @@ export class RoleMachine {
     const slot = this.context.slots[index];
     if (slot?.ownership === undefined) done(undefined);
     else if (this.isConfirmed(index)) return true;
-    else this.#replicator.wait(slot, slot.ownership, done);
+    else this.#replicator.whenConfirmed(slot, slot.ownership, done);
     return false;
   }
 
@@ -329,7 +329,7 @@ export class RoleMachine {
       this.#receiveControlMessage(slot, from, message);
       this.#takeoverScheduler.received(slot);
     }
-    this.#moves.received(slot);
+    this.#backgroundMoves.received(slot);
   }
 
   #receiveControlMessage(
@@ -393,7 +393,7 @@ export class RoleMachine {
     for (const slot of due) slot.isDue = false;
     if (now < idleUntil && this.#session === ledger?.session) return due;
     this.#session = ledger?.session;
-    this.context.idleUntil = now + limits.copyOfferMs / 2;
+    this.context.idleUntil = now + limits.followerReportMs / 2;
     return slots;
   }
 
@@ -414,7 +414,7 @@ export class RoleMachine {
     if (this.context.isClosing) return slots;
     const urgent: SlotState[] = [];
     for (const slot of slots) {
-      if (this.#mayStartLater(slot) && this.context.isBackground(slot)) this.#moves.add(slot);
+      if (this.#mayDeferReconciling(slot) && this.context.isBackground(slot)) this.#backgroundMoves.add(slot);
       else urgent.push(slot);
     }
     return urgent;
@@ -429,7 +429,7 @@ export class RoleMachine {
     const { context } = this;
     let starts = 0;
     for (const slot of slots) {
-      const mayWait = this.#mayStartLater(slot);
+      const mayWait = this.#mayDeferReconciling(slot);
       const isThrottled = mayWait && context.isThrottled(slot.index);
       if (isThrottled ? !context.throttle.mayStart() : mayWait && starts >= startsMax) this.#markDue(slot);
       else this.#reconcile(slot);
@@ -454,14 +454,14 @@ export class RoleMachine {
    * and no change is waiting for its confirmation. A strict slot that has lost the right to serve must not wait, unless
    * it is throttled.
    */
-  #mayStartLater(slot: SlotState): boolean {
+  #mayDeferReconciling(slot: SlotState): boolean {
     const { ownership } = slot;
     if (ownership?.reconciledRevision === undefined || ownership.reconciledRevision === this.context.revision) {
       return false;
     }
     const mustServe = ownership.strict !== undefined && !this.context.isThrottled(slot.index);
     if (mustServe && !this.context.isExclusiveOwner(ownership, this.context.now)) return false;
-    return ownership.waiting.length === 0 && this.#isOwnershipValid(slot, ownership);
+    return ownership.pendingConfirmations.length === 0 && this.#isOwnershipValid(slot, ownership);
   }
 
   /** Reconciles an owned slot. Returns true if it needs no further visit. */
@@ -484,16 +484,18 @@ export class RoleMachine {
     if (ownership.reconciledRevision === context.revision && isOnTime) return isConfirmed;
     this.#failOverdue(ownership);
     const areReplicated = this.#replicator.reconcile(slot, ownership);
-    const areListed = listReplicas(context, slot, ownership, (isWritten) => this.#onListed(slot, ownership, isWritten));
+    const areListed = updateReplicaList(context, slot, ownership, (isWritten) =>
+      this.#onListed(slot, ownership, isWritten),
+    );
     const isReconciled =
-      this.#handovers.reconcile(slot, ownership) && areReplicated && areListed && isComplete(context, ownership);
+      this.#handovers.reconcile(slot, ownership) && areReplicated && areListed && isFullyReplicated(context, ownership);
     ownership.reconciledRevision = isReconciled ? context.revision : undefined;
     return false;
   }
 
-  #failOverdue({ progressAt, waiting }: Ownership): void {
+  #failOverdue({ progressAt, pendingConfirmations }: Ownership): void {
     const { now, limits } = this.context;
-    if (now - progressAt > limits.confirmMs) for (const { done } of waiting.splice(0)) done(undefined);
+    if (now - progressAt > limits.confirmMs) for (const { done } of pendingConfirmations.splice(0)) done(undefined);
   }
 
   #onListed(slot: SlotState, ownership: Ownership, isWritten: boolean): void {
@@ -507,7 +509,7 @@ export class RoleMachine {
 
   /** False if another node has a later term, or if the session named in the claim of a strict slot has ended. */
   #isOwnershipValid(slot: SlotState, ownership: Ownership): boolean {
-    const session = ownership.strict?.entry.session;
+    const session = ownership.strict?.claim.session;
     const hasSession = session === undefined || session === this.#session || session === this.context.ledger?.session;
     return hasSession && !this.#isReplaced(slot, ownership);
   }
@@ -547,18 +549,18 @@ export class RoleMachine {
   /** Reconciles a slot that this node does not own. Returns true if it needs no further visit. */
   #reconcileUnowned(slot: SlotState): boolean {
     const { directory, ranking, self, now, limits } = this.context;
-    if (slot.carriedOverChanges.length > 0 && now - slot.takeoverAt > limits.confirmMs) slot.failCarried();
+    if (slot.carriedOverChanges.length > 0 && now - slot.takeoverAt > limits.confirmMs) slot.failCarriedOverChanges();
     if (slot.takeover !== undefined) {
-      this.#takeovers.check(slot);
+      this.#takeovers.advance(slot);
       return false;
     }
     const owner = directory.ownerOf(slot.index);
-    if (owner === undefined || slot.isOffered) {
-      const shouldOwn = slot.isOffered || ranking.firstOf(slot.index) === self;
+    if (owner === undefined || slot.takesOverAtAnyRank) {
+      const shouldOwn = slot.takesOverAtAnyRank || ranking.firstOf(slot.index) === self;
       return !shouldOwn || (now >= slot.takeoverAt && this.context.mayOwn && this.#takeOver(slot));
     }
     if (slot.contents.isEmpty && slot.following === undefined) return true;
-    this.#followings.offer(slot, owner.node);
+    this.#followings.reportRecords(slot, owner.node);
     return slot.following?.owner === owner.node;
   }
 
@@ -569,9 +571,10 @@ export class RoleMachine {
   #takeOver(slot: SlotState): boolean {
     const { throttle, directory } = this.context;
     // A slot that never had an owner is not throttled, because at the first start no caller is being served yet.
-    const isThrottled = !slot.isOffered && directory.highestOf(slot.index) > 0 && this.context.isThrottled(slot.index);
+    const isThrottled =
+      !slot.takesOverAtAnyRank && directory.highestOf(slot.index) > 0 && this.context.isThrottled(slot.index);
     if ((isThrottled && !throttle.mayStart()) || !this.#takeovers.mayBegin(slot)) return false;
-    if (!slot.isOffered && !this.#takeoverScheduler.tryAdmit(slot)) return true;
+    if (!slot.takesOverAtAnyRank && !this.#takeoverScheduler.tryAdmit(slot)) return true;
     if (isThrottled) throttle.started();
     this.#takeovers.begin(slot);
     return false;
@@ -581,10 +584,10 @@ export class RoleMachine {
     const { effects, now } = this.context;
     slot.ownership = undefined;
     slot.takeoverAt = now;
-    slot.offerAt = 0;
+    slot.nextReportAt = 0;
     effects.count('lost');
     effects.released(slot.index, 'lost');
-    for (const { done } of ownership.waiting.splice(0)) done(undefined);
+    for (const { done } of ownership.pendingConfirmations.splice(0)) done(undefined);
   }
 
   #onRefused(slot: SlotState, term: Term): void {
@@ -601,7 +604,7 @@ export class RoleMachine {
     if (slot.ownership !== undefined || slot.takeover !== undefined || isStandingBy || settings.isCopyOnly === true) {
       return;
     }
-    slot.isOffered = true;
+    slot.takesOverAtAnyRank = true;
     slot.takeoverAt = this.context.now;
     this.#reconcile(slot);
   }
@@ -611,7 +614,7 @@ export class RoleMachine {
     const { promised, contents } = slot;
     if (slot.ownership !== undefined || promised?.node !== from) return;
     const isCurrent = (): boolean => slot.contents === contents && slot.promised?.counter === promised.counter;
-    this.#transfers.add({ slot, to: from, attempt, known: noHistory, isCurrent }, 'awaited');
+    this.#transfers.add({ slot, to: from, attempt, receiverHistory: noHistory, isCurrent }, 'awaited');
   }
 
   #onRecords(slot: SlotState, from: string, message: RecordsMessage): void {

@@ -24,15 +24,15 @@ export function chooseSources(all: readonly Source[]): readonly Source[] {
  * Chooses the nodes that have the confirmed changes of a strict slot; none if those nodes are absent. Normally that is
  * one listed replica. The one with the most changes is chosen, because another may have lost the end of its file
  * without noticing. Earlier nodes are preferred. If there is no list and the records may be from before the role became
- * strict (`followsPlain`), the choice is that of `chooseSources`.
+ * strict (`mayHaveNonStrictRecords`), the choice is that of `chooseSources`.
  */
 export function chooseStrictSources(
   all: readonly Source[],
   claim: SlotClaim | undefined,
-  ledger: Pick<StrictLedger, 'isLost' | 'followsPlain'>,
+  ledger: Pick<StrictLedger, 'isLost' | 'mayHaveNonStrictRecords'>,
 ): readonly Source[] {
   if (claim === undefined || claim.holders.length === 0) {
-    return ledger.followsPlain ? chooseSources(all) : chooseUnlisted(all);
+    return ledger.mayHaveNonStrictRecords ? chooseSources(all) : chooseUnlisted(all);
   }
   // Every term of a strict slot writes its claim before it begins. So if a listed replica has a later term than the
   // claim, the claim is outdated and its list does not apply.

@@ -7,7 +7,7 @@
 import type { MonotonicMs } from '../../../base/clock.js';
 import type { SlotEnd } from '../data-directory-contract.js';
 import type { History } from './history.js';
-import type { OutsideEnds } from './outsiders.js';
+import type { NewestChangeByOutsider } from './outsiders.js';
 import type { PackedRecord } from './record-memory.js';
 import type { RecordUnion } from './record-union.js';
 import { SlotContents } from './slot-contents.js';
@@ -44,7 +44,7 @@ export class SlotState {
   /** The earliest time at which this node starts a takeover. */
   takeoverAt: number = Number.NEGATIVE_INFINITY;
   /** True if this node takes the slot whatever its rank: another node sent `take`, or this one owned it until now. */
-  isOffered: boolean = false;
+  takesOverAtAnyRank: boolean = false;
   /**
    * True if this node has left the takeover to a node with more records. It does so only once: the next time it fetches
    * the records itself.
@@ -53,14 +53,14 @@ export class SlotState {
   /** The node that probably owns the slot, used while the owner directory has no entry for it. */
   presumedOwner: string | undefined;
   /** The earliest time at which this node next reports its records to the owner with `holding`. */
-  offerAt: number = Number.NEGATIVE_INFINITY;
+  nextReportAt: number = Number.NEGATIVE_INFINITY;
   /** Since when this node has had records of a partial term, which began without earlier records. */
   partialAt: MonotonicMs | undefined;
   /**
    * The listed replicas that this node's last takeover had to wait for, because they may have more changes than those
    * that responded.
    */
-  awaited: readonly string[] | undefined;
+  awaitedReplicas: readonly string[] | undefined;
   /**
    * The newest change of this slot on each cluster member that has a data directory but does not run this role (the
    * kind of keys that the slot belongs to), by node name. It is remembered so that a takeover keeps waiting for a node
@@ -72,7 +72,7 @@ export class SlotState {
     this.index = index;
   }
 
-  failCarried(): void {
+  failCarriedOverChanges(): void {
     for (const { done } of this.carriedOverChanges.splice(0)) done(undefined);
   }
 }
@@ -92,24 +92,24 @@ export interface Takeover {
   /** Set when all nodes have promised, and this node must fetch records from some of them. */
   collection: Collection | undefined;
   /** In a strict role, the slot's claim in the registry when the takeover began. */
-  readonly entry: LedgerEntry | undefined;
+  readonly claim: LedgerEntry | undefined;
   /** True if the owner in `entry` had certainly stopped serving when the takeover began. */
-  readonly wasFree: boolean;
+  readonly wasOwnerInactive: boolean;
   /**
    * The newest change on each member that has a data directory but does not run the role; set only for a slot that the
    * registry does not know. It is a snapshot from the start of the takeover, because a member may send its promise
    * first and join the role afterwards.
    */
-  readonly outside: OutsideEnds | undefined;
+  readonly outside: NewestChangeByOutsider | undefined;
   /**
    * The listed replicas that have run the role ever since the takeover began. Any other replica may have sent its
    * promise before loading its records from disk, so its history cannot be trusted.
    */
-  joined: readonly string[];
+  replicasInRole: readonly string[];
   /** True once a replica has confirmed that the old owner has lost its lease. */
   isOusted: boolean;
   /** When the replicas were last queried with `oust` whether the old owner has lost its lease. */
-  oustedAt: number;
+  oustSentAt: number;
   /** True while the claim is being written to the registry. */
   isClaiming: boolean;
 }
@@ -136,11 +136,11 @@ export class Ownership {
   /** True if the records of an earlier owner may be missing. */
   readonly isPartial: boolean;
   /** The history that each node reported in its promise. The owner has taken all of them into account. */
-  readonly taken: ReadonlyMap<string, History>;
+  readonly historiesAtTakeover: ReadonlyMap<string, History>;
   readonly strict: StrictOwnership | undefined;
   readonly followers: Followers = new Followers();
   /** Changes and responses that wait for a confirmation, in order. */
-  readonly waiting: WaitingChange[] = [];
+  readonly pendingConfirmations: WaitingChange[] = [];
   /**
    * The number of the last confirmed change. 0 stands for the records that the term began with, and -1 for none yet.
    */
@@ -154,18 +154,21 @@ export class Ownership {
   /** After a failed handover, the next one does not begin before this time. */
   handoverAt: number = 0;
   /** True after a transfer has failed, so that the next ones do not rely on records that the receiver has. */
-  sendsAll: boolean = false;
+  hasTransferFailed: boolean = false;
   /**
    * The `RoleContext.revision` at which the slot was last found reconciled: on the right owner, with the right
    * followers. `undefined` while work on it is in progress.
    */
   reconciledRevision: number | undefined;
 
-  constructor(start: Pick<Ownership, 'term' | 'isPartial' | 'taken'> & Pick<Takeover, 'entry'>, now: MonotonicMs) {
+  constructor(
+    start: Pick<Ownership, 'term' | 'isPartial' | 'historiesAtTakeover'> & Pick<Takeover, 'claim'>,
+    now: MonotonicMs,
+  ) {
     this.term = start.term;
     this.isPartial = start.isPartial;
-    this.taken = start.taken;
-    this.strict = start.entry === undefined ? undefined : { entry: start.entry, listed: [], proposed: undefined };
+    this.historiesAtTakeover = start.historiesAtTakeover;
+    this.strict = start.claim === undefined ? undefined : { claim: start.claim, listed: [], proposed: undefined };
     this.progressAt = now;
   }
 }
@@ -212,7 +215,7 @@ export class Followers {
 
 /** The claim and the list of replicas that the owner of a strict slot has written to the registry. */
 export interface StrictOwnership {
-  entry: LedgerEntry;
+  claim: LedgerEntry;
   /**
    * The followers that this owner has listed. One that was replaced or removed since then acknowledges no further
    * change.
@@ -228,7 +231,7 @@ export interface TransferOrder {
   readonly to: string;
   readonly attempt: number;
   /** The changes that the receiver already has. For their records it gets only the keys. */
-  readonly known: History;
+  readonly receiverHistory: History;
   /** Returns false when the transfer is no longer needed. */
   readonly isCurrent: () => boolean;
   /** Called after each chunk is sent. */
@@ -252,7 +255,7 @@ export interface Follower {
    */
   phase: 'greeted' | 'queued' | 'loading' | 'live';
   /** The number of the last change that the follower has acknowledged; -1 before the first. */
-  held: number;
+  acknowledgedNumber: number;
   /**
    * Since when a response of the follower is outstanding; `undefined` if none is. Whole milliseconds avoid an
    * allocation for each change.

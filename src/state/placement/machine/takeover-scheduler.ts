@@ -17,7 +17,7 @@ type DeferralReason = 'step' | 'answer';
  */
 export class TakeoverScheduler {
   readonly #context: RoleContext;
-  readonly #step: StepBudget;
+  readonly #stepBudget: StepBudget;
   readonly #reconcile: (slot: SlotState) => void;
   /** Background slots whose takeover is in progress. */
   readonly #inProgress = new Set<SlotState>();
@@ -27,7 +27,7 @@ export class TakeoverScheduler {
   /** `reconcile` is called for a deferred slot that may be able to begin now. */
   constructor(context: RoleContext, step: StepBudget, reconcile: (slot: SlotState) => void) {
     this.#context = context;
-    this.#step = step;
+    this.#stepBudget = step;
     this.#reconcile = reconcile;
   }
 
@@ -36,9 +36,9 @@ export class TakeoverScheduler {
     const { view, limits } = this.#context;
     const isAlone = view.present.size === 0;
     const isBackground = !isAlone && this.#context.isBackground(slot);
-    if (isBackground && this.#inProgress.size >= limits.backgroundQuestionsMax) return this.#defer(slot, 'answer');
-    if (!this.#step.mayWork()) return this.#defer(slot, 'step');
-    this.#step.spend(isAlone ? loneTakeoverRecords : takeoverRecords);
+    if (isBackground && this.#inProgress.size >= limits.backgroundTakeoversMax) return this.#defer(slot, 'answer');
+    if (!this.#stepBudget.mayWork()) return this.#defer(slot, 'step');
+    this.#stepBudget.spend(isAlone ? loneTakeoverRecords : takeoverRecords);
     if (isBackground) this.#inProgress.add(slot);
     return true;
   }
@@ -61,7 +61,7 @@ export class TakeoverScheduler {
    */
   received(slot: SlotState): void {
     if (slot.takeover !== undefined || !this.#inProgress.delete(slot) || this.#firstWaiting.answer === Infinity) return;
-    this.#step.spend(-takeoverRecords);
+    this.#stepBudget.spend(-takeoverRecords);
     this.#resume('answer');
   }
 
@@ -72,17 +72,17 @@ export class TakeoverScheduler {
 
   #resume(reason: DeferralReason): void {
     const { slots, directory } = this.#context;
-    const first = this.#firstWaiting;
-    const from = first[reason];
-    first[reason] = Infinity;
+    const firstWaiting = this.#firstWaiting;
+    const from = firstWaiting[reason];
+    firstWaiting[reason] = Infinity;
     // Stop when a slot is deferred again for the same reason, which sets `first[reason]`.
-    for (let index = from; first[reason] === Infinity; index += 1) {
+    for (let index = from; firstWaiting[reason] === Infinity; index += 1) {
       const slot = slots[index];
       if (slot === undefined) return;
       // Only a slot with no owner and no takeover in progress can be waiting.
       if ((slot.ownership ?? slot.takeover ?? directory.ownerOf(index)) === undefined) this.#reconcile(slot);
       // The budget is used up, so the next step continues from there.
-      if (first.step <= index) return;
+      if (firstWaiting.step <= index) return;
     }
   }
 }

@@ -3,7 +3,7 @@ import type { MonotonicMs } from '../../../base/clock.js';
 import { findAwaitedReplicas } from './awaited-replicas.js';
 import { addChunk } from './following.js';
 import type { History } from './history.js';
-import { findAhead, type Outsiders } from './outsiders.js';
+import { findOutsidersAhead, type Outsiders } from './outsiders.js';
 import { endsPartial, staysPartial } from './partial-terms.js';
 import type { RecordsMessage } from './placement-messages.js';
 import { isLoneStarter, type MergeRecords, RecordUnion, type Standing } from './record-union.js';
@@ -51,15 +51,15 @@ export class Takeovers {
    * records, but has not joined the role (the kind of keys that the slot belongs to).
    */
   mayBegin(slot: SlotState): boolean {
-    return this.#findOutsiders(slot)?.areAwaited(this.#context.now) !== true;
+    return this.#findOutsiders(slot)?.hasPendingResponses(this.#context.now) !== true;
   }
 
   /** Begins a takeover in a new term, or restarts the one in progress. */
   begin(slot: SlotState): void {
     invariant(slot.ownership === undefined, 'that an owner does not ask for its slot');
     const { view, directory, ledger, peers, now } = this.#context;
-    const entry = ledger?.entryOf(slot.index);
-    const highest = Math.max(slot.promised?.counter ?? 0, directory.highestOf(slot.index), entry?.term.counter ?? 0);
+    const claim = ledger?.claimOf(slot.index);
+    const highest = Math.max(slot.promised?.counter ?? 0, directory.highestOf(slot.index), claim?.term.counter ?? 0);
     const term: Term = { counter: highest + 1, node: view.self.name, epoch: view.self.epoch };
     slot.promised = term;
     // This node stops being a follower, and forgets which node it assumed to be the owner.
@@ -71,22 +71,22 @@ export class Takeovers {
       isToldToWait: false,
       promises: new Map(),
       collection: undefined,
-      entry,
-      wasFree: this.#isOwnerInactive(entry),
-      outside: this.#findOutsiders(slot)?.endsOf(slot.index, now),
-      joined: entry?.holders.filter((node) => peers.has(node) && view.present.has(node)) ?? [],
+      claim,
+      wasOwnerInactive: this.#isOwnerInactive(claim),
+      outside: this.#findOutsiders(slot)?.newestChangesOf(slot.index, now),
+      replicasInRole: claim?.holders.filter((node) => peers.has(node) && view.present.has(node)) ?? [],
       isOusted: false,
-      oustedAt: Number.NEGATIVE_INFINITY,
+      oustSentAt: Number.NEGATIVE_INFINITY,
       isClaiming: false,
     };
-    this.check(slot);
+    this.advance(slot);
   }
 
   /**
    * Sends `ask` to the nodes that have not promised, and continues when all have. Called regularly and after each
    * response.
    */
-  check(slot: SlotState): void {
+  advance(slot: SlotState): void {
     const { takeover } = slot;
     if (takeover === undefined || takeover.isClaiming) return;
     const { view, effects, limits, now, mayOwn } = this.#context;
@@ -134,7 +134,7 @@ export class Takeovers {
     if (takeover === undefined || compareTerms(takeover.term, term) !== 0) return;
     if (takeover.collection !== undefined || takeover.isClaiming) return;
     takeover.promises.set(from, history);
-    this.check(slot);
+    this.advance(slot);
   }
 
   onWait({ takeover }: SlotState): void {
@@ -144,7 +144,7 @@ export class Takeovers {
   /** Handles `oust`: a new owner queries whether the old one has lost this node's lease. */
   onOust({ index }: SlotState, from: string, { term, owner }: { readonly term: Term; readonly owner: Term }): void {
     const { view, effects, now } = this.#context;
-    if (view.hasOusted(owner, now)) effects.send(from, { kind: 'ousted', slot: index, term });
+    if (view.hasStrictLeaseExpired(owner, now)) effects.send(from, { kind: 'ousted', slot: index, term });
   }
 
   /** Handles `ousted`: a replica confirms that the old owner has lost its lease. */
@@ -152,7 +152,7 @@ export class Takeovers {
     const { takeover } = slot;
     if (takeover === undefined || compareTerms(takeover.term, term) !== 0) return;
     takeover.isOusted = true;
-    this.check(slot);
+    this.advance(slot);
   }
 
   /** Handles `mine`: another node owns the slot. */
@@ -173,9 +173,9 @@ export class Takeovers {
   stop(slot: SlotState): void {
     const { now, limits } = this.#context;
     slot.takeover = undefined;
-    slot.isOffered = false;
+    slot.takesOverAtAnyRank = false;
     slot.takeoverAt = now + limits.backOffMs;
-    slot.failCarried();
+    slot.failCarriedOverChanges();
   }
 
   /** A node is gone, so its promise no longer counts. */
@@ -186,7 +186,7 @@ export class Takeovers {
     if (takeover === undefined) return;
     takeover.promises.delete(node);
     takeover.askedAt.delete(node);
-    takeover.joined = takeover.joined.filter((one) => one !== node);
+    takeover.replicasInRole = takeover.replicasInRole.filter((one) => one !== node);
     if (takeover.collection?.sources.has(node) === true) this.#retryLater(slot);
   }
 
@@ -207,7 +207,7 @@ export class Takeovers {
     }
     collection.union.add(source.records, message.history, this.#standingOf(slot, takeover, message.history));
     collection.sources.delete(from);
-    if (collection.sources.size === 0) this.#claim(slot, takeover);
+    if (collection.sources.size === 0) this.#claimAndStart(slot, takeover);
   }
 
   /**
@@ -218,7 +218,7 @@ export class Takeovers {
     const { replicaLeases, limits, view } = this.#context;
     const isQueued =
       slot.takeover?.isToldToWait === false && view.present.has(node) && this.#context.isBackground(slot);
-    return isQueued || replicaLeases.isBehind(node, sentAt) ? limits.askBehindMs : limits.askAgainMs;
+    return isQueued || replicaLeases.isBehind(node, sentAt) ? limits.slowRetryMs : limits.retryMs;
   }
 
   /**
@@ -242,11 +242,11 @@ export class Takeovers {
     this.stop(slot);
     slot.promised = term;
     slot.presumedOwner = from;
-    slot.awaited = undefined;
+    slot.awaitedReplicas = undefined;
     if (following === undefined || compareTerms(following.term, term) < 0) {
       slot.following = undefined;
       // Delay the report of this node's records (`holding`) until the new owner has had time to start.
-      slot.offerAt = now + limits.askAgainMs;
+      slot.nextReportAt = now + limits.retryMs;
       // If the old owner is still running, it must learn that it has lost its follower.
       if (following !== undefined) effects.send(following.owner, { kind: 'refused', slot: index, term });
     }
@@ -255,7 +255,7 @@ export class Takeovers {
 
   #retryLater(slot: SlotState): void {
     slot.takeover = undefined;
-    slot.takeoverAt = this.#context.now + this.#context.limits.askAgainMs;
+    slot.takeoverAt = this.#context.now + this.#context.limits.retryMs;
   }
 
   /**
@@ -263,15 +263,15 @@ export class Takeovers {
    * promises nor starts.
    */
   #hasOutstandingLease(): boolean {
-    return this.#context.settings.lease && this.#context.view.hasOpenLease(this.#context.now);
+    return this.#context.settings.lease && this.#context.view.mayRemovedNodeHaveLease(this.#context.now);
   }
 
   /** True if the owner that the registry names is certainly not serving. */
-  #isOwnerInactive(entry: LedgerEntry | undefined): boolean {
+  #isOwnerInactive(claim: LedgerEntry | undefined): boolean {
     const { ledger, view } = this.#context;
-    if (entry === undefined || ledger?.isAlive(entry.session) !== true) return true;
+    if (claim === undefined || ledger?.isAlive(claim.session) !== true) return true;
     return (
-      entry.session === ledger.session || (entry.term.node === view.self.name && entry.term.epoch === view.self.epoch)
+      claim.session === ledger.session || (claim.term.node === view.self.name && claim.term.epoch === view.self.epoch)
     );
   }
 
@@ -285,13 +285,13 @@ export class Takeovers {
    * outdated.
    */
   #isFenced(slot: SlotState, takeover: Takeover): boolean {
-    const { entry, wasFree, promises } = takeover;
+    const { claim, wasOwnerInactive, promises } = takeover;
     const { ledger, view } = this.#context;
-    const isCurrent = ledger?.entryOf(slot.index)?.revision === entry?.revision;
-    const owner = entry?.term;
+    const isCurrent = ledger?.claimOf(slot.index)?.revision === claim?.revision;
+    const owner = claim?.term;
     const hasPromised = owner !== undefined && promises.has(owner.node) && view.present.get(owner.node) === owner.epoch;
-    if (isCurrent && (wasFree || hasPromised || this.#isOusted(slot, takeover))) return true;
-    if (!isCurrent || this.#isOwnerInactive(entry)) this.begin(slot);
+    if (isCurrent && (wasOwnerInactive || hasPromised || this.#isOusted(slot, takeover))) return true;
+    if (!isCurrent || this.#isOwnerInactive(claim)) this.begin(slot);
     return false;
   }
 
@@ -302,18 +302,18 @@ export class Takeovers {
    */
   #isOusted({ index }: SlotState, takeover: Takeover): boolean {
     const { view, self, peers, effects, limits, now } = this.#context;
-    const { entry, term } = takeover;
+    const { claim, term } = takeover;
     // An owner whose claim is not leased serves without leases, so losing one does not stop it.
-    if (entry?.isLeased !== true) return false;
-    if (takeover.isOusted || entry.listedIn !== entry.term.counter) return true;
-    const followers = entry.holders.filter((node) => node !== entry.term.node);
-    if (followers.includes(self)) return view.hasOusted(entry.term, now);
-    if (now - takeover.oustedAt < limits.askAgainMs) return false;
-    takeover.oustedAt = now;
+    if (claim?.isLeased !== true) return false;
+    if (takeover.isOusted || claim.listedIn !== claim.term.counter) return true;
+    const followers = claim.holders.filter((node) => node !== claim.term.node);
+    if (followers.includes(self)) return view.hasStrictLeaseExpired(claim.term, now);
+    if (now - takeover.oustSentAt < limits.retryMs) return false;
+    takeover.oustSentAt = now;
     for (const node of followers) {
       // A node without `stance` runs an earlier release, which does not know `oust`.
       if (peers.get(node)?.stance === undefined) continue;
-      effects.send(node, { kind: 'oust', slot: index, term, owner: entry.term });
+      effects.send(node, { kind: 'oust', slot: index, term, owner: claim.term });
     }
     return false;
   }
@@ -323,12 +323,12 @@ export class Takeovers {
    * them was in the majority.
    */
   #standingOf(slot: SlotState, takeover: Takeover, history: History): Standing {
-    const sameHistorySources = this.#sourcesOf(slot, takeover).filter(([, other]) => other.equals(history));
+    const sameHistorySources = this.#historiesByNode(slot, takeover).filter(([, other]) => other.equals(history));
     const standings = sameHistorySources.map(([node]) => this.#context.standingOf(node));
     return standings.includes('majority') ? 'majority' : (standings[0] ?? 'unknown');
   }
 
-  #sourcesOf(slot: SlotState, { promises }: Takeover): readonly Source[] {
+  #historiesByNode(slot: SlotState, { promises }: Takeover): readonly Source[] {
     return [[this.#context.self, slot.contents.history], ...promises];
   }
 
@@ -339,7 +339,7 @@ export class Takeovers {
     const { self, ranking, effects, ledger } = this.#context;
     const sources = this.#selectSources(slot, takeover);
     const onlySource = sources.length === 1 ? sources[0]?.[0] : undefined;
-    if (onlySource === self) this.#claim(slot, takeover);
+    if (onlySource === self) this.#claimAndStart(slot, takeover);
     else if (sources.length === 0) {
       effects.count('no-holder');
       this.stop(slot);
@@ -362,16 +362,16 @@ export class Takeovers {
    */
   #selectSources(slot: SlotState, takeover: Takeover): readonly Source[] {
     const { ledger } = this.#context;
-    const all = this.#sourcesOf(slot, takeover);
+    const all = this.#historiesByNode(slot, takeover);
     const awaited = findAwaitedReplicas(this.#context, slot, takeover, all);
-    slot.awaited = awaited.length > 0 ? awaited : undefined;
+    slot.awaitedReplicas = awaited.length > 0 ? awaited : undefined;
     if (ledger === undefined) return chooseSources(all);
     if (this.#mayMissReplicas(slot) || awaited.some((node) => !ledger.isLost(node))) return [];
-    const chosen = chooseStrictSources(all, takeover.entry, ledger);
+    const chosen = chooseStrictSources(all, takeover.claim, ledger);
     // Wait while an outsider may have later changes than the chosen nodes.
-    const ahead = takeover.outside === undefined ? [] : findAhead(takeover.outside, chosen);
-    for (const node of ahead) this.#context.outsidersAhead.add(node);
-    return ahead.length > 0 ? [] : chosen;
+    const outsidersAhead = takeover.outside === undefined ? [] : findOutsidersAhead(takeover.outside, chosen);
+    for (const node of outsidersAhead) this.#context.outsidersAhead.add(node);
+    return outsidersAhead.length > 0 ? [] : chosen;
   }
 
   /**
@@ -404,7 +404,7 @@ export class Takeovers {
     );
     // Changes of this node's last term may still be waiting for their confirmation. Fail them if the collected records
     // may overwrite them: a later owner has served since, or the slot is strict.
-    if (isSuperseded || takeover.entry !== undefined) slot.failCarried();
+    if (isSuperseded || takeover.claim !== undefined) slot.failCarriedOverChanges();
     for (const [node, history] of chosen) {
       if (node === self) {
         union.add(slot.contents.records, history, this.#standingOf(slot, takeover, history));
@@ -419,49 +419,55 @@ export class Takeovers {
   /**
    * Called when this node has all records. In a strict role it must write its claim to the registry before it starts.
    */
-  #claim(slot: SlotState, takeover: Takeover): void {
+  #claimAndStart(slot: SlotState, takeover: Takeover): void {
     const { ledger } = this.#context;
     const session = ledger?.session;
     if (ledger === undefined) this.#start(slot, takeover, undefined);
     else if (session === undefined) this.stop(slot);
     else {
-      const { revision, ...list } = takeover.entry ?? { holders: [], listedIn: 0, revision: 0 };
+      const { revision, ...previousClaim } = takeover.claim ?? { holders: [], listedIn: 0, revision: 0 };
       takeover.isClaiming = true;
-      ledger.write(slot.index, { ...list, term: takeover.term, session, isLeased: true }, revision, (entry, now) => {
-        if (slot.takeover !== takeover) return;
-        this.#context.wake(now);
-        if (entry === undefined || ledger.session !== session) this.#retryLater(slot);
-        else this.#start(slot, takeover, entry);
-      });
+      ledger.write(
+        slot.index,
+        { ...previousClaim, term: takeover.term, session, isLeased: true },
+        revision,
+        (writtenClaim, now) => {
+          if (slot.takeover !== takeover) return;
+          this.#context.wake(now);
+          if (writtenClaim === undefined || ledger.session !== session) this.#retryLater(slot);
+          else this.#start(slot, takeover, writtenClaim);
+        },
+      );
     }
   }
 
-  #start(slot: SlotState, takeover: Takeover, entry: LedgerEntry | undefined): void {
+  #start(slot: SlotState, takeover: Takeover, claim: LedgerEntry | undefined): void {
     const { term: requested, promises, collection } = takeover;
     assertMayStart(slot, takeover);
     const { effects, settings, memory, now } = this.#context;
     const { records, history, bytes } = slot.contents;
     const histories = [history, ...promises.values()];
-    const isPartial = entry === undefined && this.#isPartial(slot, histories);
+    const isPartial = claim === undefined && this.#isPartial(slot, histories);
     const term =
-      entry === undefined && this.#needsPartialMark(slot, takeover, histories) ? toPartialTerm(requested) : requested;
+      claim === undefined && this.#needsPartialMark(slot, takeover, histories) ? toPartialTerm(requested) : requested;
     slot.promised = laterTerm(slot.promised, term);
     // The role's own merge function applies only if the records may be from a time when the role was not strict.
-    const isListed = entry !== undefined && (entry.holders.length > 0 || this.#context.ledger?.followsPlain !== true);
-    const contents = collection?.union.finish(term, isListed ? keepNewest : settings.merge, memory);
+    const hasOnlyStrictRecords =
+      claim !== undefined && (claim.holders.length > 0 || this.#context.ledger?.mayHaveNonStrictRecords !== true);
+    const contents = collection?.union.finish(term, hasOnlyStrictRecords ? keepNewest : settings.merge, memory);
     if (this.#context.isPartialExpired(slot)) slot.partialAt = undefined;
     this.#context.replace(slot, contents ?? new SlotContents(records, history.with(term, 0), bytes));
     slot.takeover = undefined;
-    slot.isOffered = false;
+    slot.takesOverAtAnyRank = false;
     slot.wasDeferredToPeer = false;
-    const ownership = new Ownership({ term, taken: promises, isPartial, entry }, now);
+    const ownership = new Ownership({ term, historiesAtTakeover: promises, isPartial, claim }, now);
     for (const { done } of slot.carriedOverChanges.splice(0)) {
-      ownership.waiting.push({ number: slot.contents.number, done });
+      ownership.pendingConfirmations.push({ number: slot.contents.number, done });
     }
     slot.ownership = ownership;
     // Report the replicas that the takeover waited for until an operator declared them lost.
-    if (slot.awaited !== undefined) effects.gaveUp?.(slot.awaited);
-    slot.awaited = slot.outsideEnds = undefined;
+    if (slot.awaitedReplicas !== undefined) effects.continuedWithoutReplicas?.(slot.awaitedReplicas);
+    slot.awaitedReplicas = slot.outsideEnds = undefined;
     effects.count('taken-over');
     if (isPartial) effects.count('partial');
     this.#onStarted(slot, ownership);
@@ -472,7 +478,7 @@ export class Takeovers {
    * so cannot supply the earlier records of this cluster.
    */
   #withoutLoneStarters(slot: SlotState, takeover: Takeover): readonly History[] {
-    const sources = this.#sourcesOf(slot, takeover);
+    const sources = this.#historiesByNode(slot, takeover);
     const all = sources.map(([node]) => this.#context.standingOf(node));
     return sources
       .filter(([node]) => !isLoneStarter(this.#context.standingOf(node), all))
@@ -484,12 +490,12 @@ export class Takeovers {
    * is known, that is assumed when members did not return after a restart, or when only corrupt records are left.
    */
   #isPartial({ index }: SlotState, histories: readonly History[]): boolean {
-    const { directory, missesMembers } = this.#context;
+    const { directory, areRecordedMembersMissing } = this.#context;
     const highest = directory.highestOf(index);
     const hasNoTermFrom = (counter: number): boolean =>
       histories.every(({ newest }) => (newest?.term.counter ?? 0) < counter);
     if (highest > 0) return hasNoTermFrom(highest);
-    return missesMembers || (hasNoTermFrom(1) && histories.some(({ isDamaged }) => isDamaged));
+    return areRecordedMembersMissing || (hasNoTermFrom(1) && histories.some(({ isDamaged: isCorrupt }) => isCorrupt));
   }
 
   /**
@@ -497,13 +503,13 @@ export class Takeovers {
    * the records.
    */
   #needsPartialMark(slot: SlotState, takeover: Takeover, histories: readonly History[]): boolean {
-    const { directory, missesMembers } = this.#context;
+    const { directory, areRecordedMembersMissing: missesMembers } = this.#context;
     const remainsPartial = histories.some(endsPartial) && staysPartial(this.#withoutLoneStarters(slot, takeover));
     if (remainsPartial) return !this.#context.isPartialExpired(slot);
     // All nodes have restarted, some have not returned, and one that has returned has records of the slot. Do not mark
     // the term: any further changes on the missing nodes may never have been confirmed, and should not win over new
     // ones.
-    const hasRecords = histories.some(({ newest, isDamaged }) => newest !== undefined && !isDamaged);
+    const hasRecords = histories.some(({ newest, isDamaged: isCorrupt }) => newest !== undefined && !isCorrupt);
     if (missesMembers && hasRecords && directory.highestOf(slot.index) === 0) return false;
     return this.#isPartial(slot, histories);
   }

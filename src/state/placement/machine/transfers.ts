@@ -36,8 +36,8 @@ interface Progress {
  */
 interface PeerQueue {
   readonly queues: Record<Urgency, Map<TransferOrder, Progress>>;
-  readonly open: (ChunkId & { readonly bytes: number; readonly sentAt: MonotonicMs })[];
-  openBytes: number;
+  readonly inFlight: (ChunkId & { readonly bytes: number; readonly sentAt: MonotonicMs })[];
+  inFlightBytes: number;
 }
 
 /**
@@ -49,13 +49,13 @@ export class Transfers {
   readonly #context: RoleContext;
   readonly #rateLimit: RateLimit;
   /** Limits the records sent in one step, so that other events get their turn. */
-  readonly #step: StepBudget;
+  readonly #stepBudget: StepBudget;
   readonly #peerQueues = new Map<string, PeerQueue>();
 
   constructor(context: RoleContext, rateLimit: RateLimit, step: StepBudget) {
     this.#context = context;
     this.#rateLimit = rateLimit;
-    this.#step = step;
+    this.#stepBudget = step;
   }
 
   get isIdle(): boolean {
@@ -63,12 +63,16 @@ export class Transfers {
   }
 
   add(order: TransferOrder, urgency: Urgency): void {
-    let route = this.#peerQueues.get(order.to);
-    if (route === undefined) {
-      route = { queues: { awaited: new Map(), repair: new Map(), move: new Map() }, open: [], openBytes: 0 };
-      this.#peerQueues.set(order.to, route);
+    let peerQueue = this.#peerQueues.get(order.to);
+    if (peerQueue === undefined) {
+      peerQueue = {
+        queues: { awaited: new Map(), repair: new Map(), move: new Map() },
+        inFlight: [],
+        inFlightBytes: 0,
+      };
+      this.#peerQueues.set(order.to, peerQueue);
     }
-    route.queues[urgency].set(order, { records: undefined, index: 0 });
+    peerQueue.queues[urgency].set(order, { records: undefined, index: 0 });
     this.#pump();
   }
 
@@ -88,64 +92,70 @@ export class Transfers {
    * node.
    */
   acknowledge(from: string, { slot, attempt, index }: ChunkId): void {
-    const route = this.#peerQueues.get(from);
-    if (route === undefined) return;
-    const position = route.open.findIndex((one) => one.slot === slot && one.attempt === attempt && one.index === index);
-    for (const { bytes } of route.open.splice(0, position + 1)) route.openBytes -= bytes;
+    const peerQueue = this.#peerQueues.get(from);
+    if (peerQueue === undefined) return;
+    const position = peerQueue.inFlight.findIndex(
+      (one) => one.slot === slot && one.attempt === attempt && one.index === index,
+    );
+    for (const { bytes } of peerQueue.inFlight.splice(0, position + 1)) peerQueue.inFlightBytes -= bytes;
     this.#pump();
   }
 
   /** Milliseconds that the oldest chunk for a node has waited for its acknowledgement. */
   silenceMsOf(node: string): number {
     const { now } = this.#context;
-    return now - (this.#peerQueues.get(node)?.open[0]?.sentAt ?? now);
+    return now - (this.#peerQueues.get(node)?.inFlight[0]?.sentAt ?? now);
   }
 
   /** Treats the chunks in flight to a node as lost, which reopens its window. */
   reset(node: string): void {
-    const route = this.#peerQueues.get(node);
-    if (route === undefined) return;
-    route.open.length = 0;
-    route.openBytes = 0;
+    const peerQueue = this.#peerQueues.get(node);
+    if (peerQueue === undefined) return;
+    peerQueue.inFlight.length = 0;
+    peerQueue.inFlightBytes = 0;
   }
 
   tick(): void {
-    for (const [node, { open, queues }] of this.#peerQueues) {
+    for (const [node, { inFlight, queues }] of this.#peerQueues) {
       if (this.silenceMsOf(node) > this.#context.limits.restartMs) this.reset(node);
-      if (open.length === 0 && urgencies.every((urgency) => queues[urgency].size === 0)) this.#peerQueues.delete(node);
+      if (inFlight.length === 0 && urgencies.every((urgency) => queues[urgency].size === 0)) {
+        this.#peerQueues.delete(node);
+      }
     }
     this.#pump();
   }
 
   #pump(): void {
-    for (const urgency of urgencies) for (const route of this.#peerQueues.values()) this.#sendQueue(route, urgency);
+    for (const urgency of urgencies) {
+      for (const peerQueue of this.#peerQueues.values()) this.#sendQueue(peerQueue, urgency);
+    }
   }
 
-  #sendQueue(route: PeerQueue, urgency: Urgency): void {
+  #sendQueue(peerQueue: PeerQueue, urgency: Urgency): void {
     const { limits, now } = this.#context;
-    const queue = route.queues[urgency];
+    const queue = peerQueue.queues[urgency];
     for (const [order, progress] of queue) {
       let isFinished = !order.isCurrent();
       while (!isFinished) {
-        if (route.openBytes >= limits.windowBytes) return;
+        if (peerQueue.inFlightBytes >= limits.windowBytes) return;
         if (urgency !== 'awaited' && this.#rateLimit.available(now) <= 0) return;
-        if (!this.#step.mayWork()) return;
-        isFinished = this.#sendChunk(route, order, progress);
+        if (!this.#stepBudget.mayWork()) return;
+        isFinished = this.#sendChunk(peerQueue, order, progress);
       }
       queue.delete(order);
     }
   }
 
   /** Sends the next chunk of a transfer. Returns true if it was the last one. */
-  #sendChunk(route: PeerQueue, order: TransferOrder, progress: Progress): boolean {
+  #sendChunk(peerQueue: PeerQueue, order: TransferOrder, progress: Progress): boolean {
     const { slot, to, attempt } = order;
-    const { records, unchanged, bytes, isLast } = this.#takeChunk(slot, progress, order.known);
+    const { records, unchanged, bytes, isLast } = this.#takeChunk(slot, progress, order.receiverHistory);
     const id = { slot: slot.index, attempt, index: progress.index };
     progress.index += 1;
     this.#rateLimit.spend(bytes, this.#context.now);
-    this.#step.spend(records.length + unchanged.length);
-    route.open.push({ ...id, bytes, sentAt: this.#context.now });
-    route.openBytes += bytes;
+    this.#stepBudget.spend(records.length + unchanged.length);
+    peerQueue.inFlight.push({ ...id, bytes, sentAt: this.#context.now });
+    peerQueue.inFlightBytes += bytes;
     // The last chunk carries the slot's history, the summary of its changes, which also marks the end of the transfer.
     const history = isLast ? slot.contents.history : undefined;
     const { number } = slot.contents;
@@ -158,7 +168,7 @@ export class Transfers {
   #takeChunk(slot: SlotState, progress: Progress, receiverHistory: History): Chunk {
     progress.records ??= slot.contents.records.entries();
     const chunk: Chunk = { records: [], unchanged: [], bytes: chunkHeadBytes, isLast: false };
-    while (chunk.bytes < this.#context.limits.pieceBytes) {
+    while (chunk.bytes < this.#context.limits.chunkBytes) {
       const next = progress.records.next();
       if (next.done === true) return { ...chunk, isLast: true };
       const [key, record] = next.value;

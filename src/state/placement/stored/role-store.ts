@@ -45,13 +45,13 @@ export class RoleStore {
   #isStrict: boolean;
   #isMetadataStored = false;
   /** The `whenStored` callbacks that wait for the next plan. */
-  #waiting: (() => void)[] = [];
+  #storedCallbacks: (() => void)[] = [];
   /** True from when a flush is scheduled until the state store has taken all writes of its plan. */
   #isWriting = false;
   /** Since when writes have been failing. Cleared by the next successful fsync. */
   #failingSince: MonotonicMs | undefined;
   /** Since when changes have been waiting for space in the state store. */
-  #heldSince: MonotonicMs | undefined;
+  #waitingForSpaceSince: MonotonicMs | undefined;
   /** The number of plans that are waiting for the disk. */
   #pendingPlanCount = 0;
   /** When the wait for the disk began, or an fsync last completed. */
@@ -107,12 +107,12 @@ export class RoleStore {
 
   /** True while changes are waiting for space in the state store. */
   get isHeld(): boolean {
-    return this.#heldSince !== undefined;
+    return this.#waitingForSpaceSince !== undefined;
   }
 
   /** True if the disk or the state store has rejected changes for a second, or the disk has not responded for ten. */
   isFailing(now: MonotonicMs): boolean {
-    const since = this.#failingSince ?? this.#heldSince ?? now;
+    const since = this.#failingSince ?? this.#waitingForSpaceSince ?? now;
     return now - since >= failingMs || (this.#pendingPlanCount > 0 && now - this.#progressAt >= hangingMs);
   }
 
@@ -161,7 +161,7 @@ export class RoleStore {
 
   /** Runs a function when all changes so far would survive a power failure. */
   whenStored(run: () => void): void {
-    this.#waiting.push(run);
+    this.#storedCallbacks.push(run);
     this.#scheduleFlush();
   }
 
@@ -234,11 +234,11 @@ export class RoleStore {
    */
   #postponeFlush(): void {
     const { clock, logger } = this.#deps;
-    if (this.#heldSince === undefined) {
+    if (this.#waitingForSpaceSince === undefined) {
       const message =
         'the state store holds twice its limit, so slots move or their changes wait: delete stored data, or add nodes';
       logger.error(message, { role: this.#role });
-      this.#heldSince = clock.now();
+      this.#waitingForSpaceSince = clock.now();
     }
     clock.setTimer(after(clock.now(), retryMs), () => this.#flush());
   }
@@ -246,7 +246,7 @@ export class RoleStore {
   #flush(): void {
     if (this.#isClosed) return;
     if (!this.#hasCapacity()) return this.#postponeFlush();
-    this.#heldSince = undefined;
+    this.#waitingForSpaceSince = undefined;
     const plan = new WritePlan();
     if (!this.#isMetadataStored) {
       const table = this.#format.headTable;
@@ -260,8 +260,8 @@ export class RoleStore {
       this.#storedBytes[slot] = estimateBytes(unstored.contents);
     }
     this.#unstored.clear();
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    const waiting = this.#storedCallbacks;
+    this.#storedCallbacks = [];
     void this.#write(plan, waiting);
   }
 
@@ -283,7 +283,7 @@ export class RoleStore {
       });
     }
     this.#isWriting = false;
-    if (this.#unstored.size > 0 || this.#waiting.length > 0 || !this.#isMetadataStored) this.#scheduleFlush();
+    if (this.#unstored.size > 0 || this.#storedCallbacks.length > 0 || !this.#isMetadataStored) this.#scheduleFlush();
     if (waiting.length > 0 || this.#failingSince !== undefined) {
       await this.#retry(() => state.stored());
       this.#failingSince = undefined;

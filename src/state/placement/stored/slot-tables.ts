@@ -101,10 +101,10 @@ export class SlotTables {
     let bytes = 0;
     for (const key of keys) if ((bytes += changeBytes(key, records.get(key)?.length)) > atomicBytesMax) break;
     if (bytes > atomicBytesMax && keys.size > 1) {
-      const head = this.#headChanges(slot, 1 - side, contents);
+      const headChanges = this.#headChanges(slot, 1 - side, contents);
       const other = this.#format.recordTable(slot, 1 - side);
       plan.deferredWork.push(
-        this.#rewriteToOtherSide({ from: table, to: other }, snapshotAllRecords(records), head, plan),
+        this.#rewriteToOtherSide({ from: table, to: other }, snapshotAllRecords(records), headChanges, plan),
       );
       this.#sides.set(slot, 1 - side);
       return;
@@ -134,14 +134,14 @@ export class SlotTables {
   *#rewriteToOtherSide(
     { from, to }: { readonly from: string; readonly to: string },
     records: readonly RecordSnapshot[],
-    head: readonly StateChange[],
+    headChanges: readonly StateChange[],
     plan: WritePlan,
   ): Sliced<void> {
     for (const { key, record } of records) {
       plan.add(this.#addRecordChange(to, key, record, []));
       if (this.#shouldYield(workUnitsOf(record))) yield;
     }
-    plan.add(head);
+    plan.add(headChanges);
     for (const [key] of this.#state.table(from).entries()) {
       plan.add(this.#addRecordChange(from, key, undefined, []));
       if (this.#shouldYield()) yield;
@@ -279,9 +279,9 @@ interface RecordSnapshot {
  * share the bytes, which never change.
  */
 function snapshotRecords(keys: Iterable<string>, records: ReadonlyMap<string, PackedRecord>): RecordSnapshot[] {
-  const frozen: RecordSnapshot[] = [];
-  for (const key of keys) frozen.push({ key, record: records.get(key)?.copy() });
-  return frozen;
+  const snapshots: RecordSnapshot[] = [];
+  for (const key of keys) snapshots.push({ key, record: records.get(key)?.copy() });
+  return snapshots;
 }
 
 function snapshotAllRecords(records: ReadonlyMap<string, PackedRecord>): RecordSnapshot[] {

@@ -21,7 +21,7 @@ const optionNames = new Set(['signal', 'wait', 'waitMs']);
 
 interface LockRequest {
   readonly name: string;
-  readonly queue: string;
+  readonly queuePath: string;
   readonly value: string;
   readonly mayWait: boolean;
   readonly signal: AbortSignal;
@@ -59,7 +59,13 @@ export class Locks {
     }
     if (waitMs !== Infinity) checkNumber('option waitMs', waitMs, 0, 0x7fff_ffff);
     const waitController = new AbortController();
-    const request = { name, queue: nameToPath(root, name), value, mayWait: waitMs > 0, signal: waitController.signal };
+    const request = {
+      name,
+      queuePath: nameToPath(root, name),
+      value,
+      mayWait: waitMs > 0,
+      signal: waitController.signal,
+    };
     const end = (reason: ClusterError): void => waitController.abort(reason);
     const cancel = (cause: unknown): void =>
       end(new ClusterError('cancelled', `the wait for lock ${name} was cancelled`, { cause, ran: false }));
@@ -107,18 +113,21 @@ export class Locks {
    * Joins the queue once and waits for the lock. `onQueued` is called when the key is written, which shows that the
    * registry works.
    */
-  async #attempt({ name, queue, value, mayWait, signal }: LockRequest, onQueued: () => void): Promise<RegistryLock> {
+  async #attempt(
+    { name, queuePath, value, mayWait, signal }: LockRequest,
+    onQueued: () => void,
+  ): Promise<RegistryLock> {
     const session = await unlessAborted(this.#session(), signal);
     this.#serial += 1;
-    const place = new QueuePlace(this.#context, queue, session, this.#serial);
+    const place = new QueuePlace(this.#context, queuePath, session, this.#serial);
     try {
       let listing = await unlessAborted(place.enter(value), signal);
       onQueued();
       for (;;) {
-        const { own, before } = place.locate(listing);
-        if (before === undefined) return new HeldLock(this.#context, place, name, own.created);
+        const { ownKey, predecessor } = place.locate(listing);
+        if (predecessor === undefined) return new HeldLock(this.#context, place, name, ownKey.created);
         if (!mayWait) throw notGranted(name, 0);
-        listing = await place.waitBehind(before.path, listing.revision, signal);
+        listing = await place.waitBehind(predecessor.path, listing.revision, signal);
       }
     } catch (error) {
       // Leave the queue first, so that the place is normally gone when the caller continues. The wait is bounded, so

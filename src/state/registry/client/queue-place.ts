@@ -51,15 +51,18 @@ export class QueuePlace {
   /**
    * Finds this waiter's key and its predecessor in a listing of the queue. Throws if the key or the session is gone.
    */
-  locate({ entries }: RegistryListing): { readonly own: RegistryEntry; readonly before: RegistryEntry | undefined } {
-    const own = entries.find(({ path }) => path === this.path);
-    if (own === undefined || !this.session.isValid) throw placeLostError();
-    let before: RegistryEntry | undefined;
+  locate({ entries }: RegistryListing): {
+    readonly ownKey: RegistryEntry;
+    readonly predecessor: RegistryEntry | undefined;
+  } {
+    const ownKey = entries.find(({ path }) => path === this.path);
+    if (ownKey === undefined || !this.session.isValid) throw placeLostError();
+    let predecessor: RegistryEntry | undefined;
     for (const entry of entries) {
-      const isEarlier = entry.session !== undefined && entry.created < own.created;
-      if (isEarlier && entry.created > (before?.created ?? 0)) before = entry;
+      const isEarlier = entry.session !== undefined && entry.created < ownKey.created;
+      if (isEarlier && entry.created > (predecessor?.created ?? 0)) predecessor = entry;
     }
-    return { own, before };
+    return { ownKey, predecessor };
   }
 
   /**

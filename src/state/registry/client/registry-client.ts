@@ -64,7 +64,7 @@ const watchOptionNames = new Set(['afterRevision']);
  */
 export class RegistryClient implements Registry {
   /** The locks that this node takes on behalf of users of the console. */
-  readonly lent: UserLocks;
+  readonly userLocks: UserLocks;
   readonly #context: ClientContext;
   readonly #nodeName: string;
   readonly #stopped = new AbortController();
@@ -89,7 +89,7 @@ export class RegistryClient implements Registry {
       onNoSession: options.onNoSession,
     });
     this.#locks = new Locks(context, () => this.session(), options.drained);
-    this.lent = new UserLocks(context.backend);
+    this.userLocks = new UserLocks(context.backend);
     this.#directory = new ServiceDirectory(context, this, options.describe);
   }
 

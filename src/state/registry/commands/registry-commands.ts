@@ -9,7 +9,7 @@ import {
   type CommandRuntime,
 } from '../../../host/commands/command.js';
 import { anyText, flag, toggle, nonNegativeInteger } from '../../../host/operations/inputs.js';
-import { type Entry } from '../../../host/operations/operation.js';
+import { type FeatureEntry } from '../../../host/operations/operation.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { Registry, RegistryEvent } from '../api.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
@@ -25,26 +25,26 @@ import { escapeControls } from '../../../base/log-text.js';
 export type RegistryLocation = { readonly address: string } | { readonly file: string };
 
 /** A connection to a registry. */
-export interface OpenRegistry extends Voters {
+export interface RegistryConnection extends Voters {
   readonly registry: Registry;
 }
 
 /** Connects to a registry, runs `use`, and disconnects. */
 export type WithRegistry = (
-  work: CommandRuntime,
+  runtime: CommandRuntime,
   target: RegistryLocation & {
     readonly key?: string | undefined;
     readonly timeoutMs?: number;
     readonly sessionMs?: number;
   },
-  use: (open: OpenRegistry) => Promise<unknown>,
+  use: (open: RegistryConnection) => Promise<unknown>,
 ) => Promise<void>;
 
 type Flags = { readonly file?: string; readonly sessionMs?: number };
 /** An operation as it is recorded in the audit log. */
 type AuditedChange = readonly [action: string, subject: string];
 
-const file = flag('--registry-config <FILE>', 'use the ZooKeeper, etcd or database of this YAML file');
+const configFileFlag = flag('--registry-config <FILE>', 'use the ZooKeeper, etcd or database of this YAML file');
 const stale = flag('--stale', 'accept a stale response, which needs no majority', toggle);
 const ifRevisionHelp = 'only if the key has this revision';
 const valueCharactersMax = 100;
@@ -56,17 +56,17 @@ const valueCharactersMax = 100;
  *
  * The CLI injects `withRegistry`, because a direct connection to the voters is constructed like a node.
  */
-export function createRegistryCommands(withRegistry: WithRegistry): readonly Entry[] {
+export function createRegistryCommands(withRegistry: WithRegistry): readonly FeatureEntry[] {
   /**
    * Connects to the external store that a config file names, or else to the voters. A change made at the voters is
    * reported to a node's audit log. With an external store no node is involved, so there is no audit record.
    */
-  const useRegistry: UseRegistry = (work, flags, run, change) => {
-    const { file: path = work.variable('SCALEBUS_REGISTRY_CONFIG'), sessionMs = 10_000 } = flags;
+  const useDirectly: UseRegistry = (runtime, flags, run, change) => {
+    const { file: path = runtime.readEnv('SCALEBUS_REGISTRY_CONFIG'), sessionMs = 10_000 } = flags;
     const runAt = (location: RegistryLocation): Promise<void> =>
-      withRegistry(work, { ...location, key: work.key, timeoutMs: work.timeoutMs, sessionMs }, run);
+      withRegistry(runtime, { ...location, key: runtime.key, timeoutMs: runtime.timeoutMs, sessionMs }, run);
     if (path !== undefined) return runAt({ file: path });
-    return work.connect((connected) => {
+    return runtime.connect((connected) => {
       // The command joins the cluster as a *guest*, a client that is not a member. `host` is the node to which it is
       // connected, and that node knows the voters.
       const location = { address: connected.guest.host.address };
@@ -75,105 +75,114 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
   };
   // For the operations that the console also offers: goes through the console if the user has a login, and otherwise
   // connects directly.
-  const useBasics: UseRegistry<RegistryBasics> = async (work, flags, run, change) => {
-    await (usesConsole(work, flags) ? run(openAtConsole(work)) : useRegistry(work, flags, run, change));
+  const useConsoleOrDirectly: UseRegistry<RegistryBasics> = async (runtime, flags, run, change) => {
+    await (usesConsole(runtime, flags) ? run(openAtConsole(runtime)) : useDirectly(runtime, flags, run, change));
   };
   return [
     defineGroup('registry', 'use the registry: keys that all nodes agree on, and locks'),
-    ...keyCommands(useBasics, useRegistry),
-    ...lockAndCopyCommands(useRegistry, withRegistry),
-    ...voterCommands(useBasics),
+    ...keyCommands(useConsoleOrDirectly, useDirectly),
+    ...lockAndCopyCommands(useDirectly, withRegistry),
+    ...voterCommands(useConsoleOrDirectly),
   ];
 }
 
 function usesConsole(runtime: NodeCommandRuntime, flags: Flags): boolean {
-  return (flags.file ?? runtime.variable('SCALEBUS_REGISTRY_CONFIG')) === undefined && runtime.usesLogin();
+  return (flags.file ?? runtime.readEnv('SCALEBUS_REGISTRY_CONFIG')) === undefined && runtime.usesLogin();
 }
 
 /**
  * Connects to the registry that the flags select, and calls `run` with it. `change` is given for a write, to be
  * audited.
  */
-type UseRegistry<Open = OpenRegistry> = (
-  work: NodeCommandRuntime,
+type UseRegistry<Open = RegistryConnection> = (
+  runtime: NodeCommandRuntime,
   flags: Flags,
   run: (open: Open) => Promise<unknown>,
   change?: AuditedChange,
 ) => Promise<void>;
 
-function keyCommands(use: UseRegistry<RegistryBasics>, useFullRegistry: UseRegistry): readonly Entry[] {
+function keyCommands(
+  useConsoleOrDirectly: UseRegistry<RegistryBasics>,
+  useDirectly: UseRegistry,
+): readonly FeatureEntry[] {
   return [
     defineNodeCommand({
       usage: 'registry ls [path]',
       summary: 'list a path and all keys below it',
-      flags: fields({ file, stale }),
-      run: (work, { path = '/', ...flags }) =>
-        use(work, flags, async ({ registry }) => {
+      flags: fields({ file: configFileFlag, stale }),
+      run: (runtime, { path = '/', ...flags }) =>
+        useConsoleOrDirectly(runtime, flags, async ({ registry }) => {
           const { entries } = await registry.list(withoutLastSlash(path), flags);
-          for (const entry of entries) work.print(entry, entryToLine(entry));
-          if (entries.length === 0) work.terminal.note(`no keys at ${path}`);
+          for (const entry of entries) runtime.print(entry, entryToLine(entry));
+          if (entries.length === 0) runtime.terminal.note(`no keys at ${path}`);
         }),
     }),
     defineNodeCommand({
       usage: 'registry get <path>',
       summary: 'print the value of a key',
-      flags: fields({ file, stale }),
-      run: (work, { path, ...flags }) =>
-        use(work, flags, async ({ registry }) => {
+      flags: fields({ file: configFileFlag, stale }),
+      run: (runtime, { path, ...flags }) =>
+        useConsoleOrDirectly(runtime, flags, async ({ registry }) => {
           const entry = await registry.get(path, flags);
           if (entry === undefined) throw new ClusterError('not-found', `there is no key ${path}`);
-          work.print(entry, entry.value);
+          runtime.print(entry, entry.value);
         }),
     }),
     defineNodeCommand({
       usage: 'registry put <path> <value>',
       summary: 'write a key',
       flags: fields({
-        file,
+        file: configFileFlag,
         ifRevision: flag('--if-revision <N>', `${ifRevisionHelp}; 0: only if it does not exist`, nonNegativeInteger),
       }),
-      run: (work, { path, value, ...flags }) => {
+      run: (runtime, { path, value, ...flags }) => {
         const put = async ({ registry }: RegistryBasics): Promise<void> => {
           const revision = await registry.put(path, value, omitFileFlag(flags));
-          work.print({ path, revision }, `revision ${revision}`);
+          runtime.print({ path, revision }, `revision ${revision}`);
         };
-        return use(work, flags, put, ['registry/put', path]);
+        return useConsoleOrDirectly(runtime, flags, put, ['registry/put', path]);
       },
     }),
     defineNodeCommand({
       usage: 'registry delete <path>',
       summary: 'delete one key',
-      flags: fields({ file, ifRevision: flag('--if-revision <N>', ifRevisionHelp, nonNegativeInteger) }),
+      flags: fields({
+        file: configFileFlag,
+        ifRevision: flag('--if-revision <N>', ifRevisionHelp, nonNegativeInteger),
+      }),
       run: (work, { path, ...flags }) =>
-        use(work, flags, ({ registry }) => registry.delete(path, omitFileFlag(flags)), ['registry/delete', path]),
+        useConsoleOrDirectly(work, flags, ({ registry }) => registry.delete(path, omitFileFlag(flags)), [
+          'registry/delete',
+          path,
+        ]),
     }),
     defineNodeCommand({
       usage: 'registry watch [path]',
       summary: 'print a path and all keys below it, and then each change',
       flags: fields({
-        file,
+        file: configFileFlag,
         afterRevision: flag('--after <REVISION>', 'print only the changes after this revision', nonNegativeInteger),
       }),
-      run: async (work, { path = '/', ...flags }) => {
-        if (usesConsole(work, flags)) {
-          const events = watchAtConsole(work, withoutLastSlash(path), flags.afterRevision);
-          for await (const event of events) work.print(event, eventToLines(event));
+      run: async (runtime, { path = '/', ...flags }) => {
+        if (usesConsole(runtime, flags)) {
+          const events = watchAtConsole(runtime, withoutLastSlash(path), flags.afterRevision);
+          for await (const event of events) runtime.print(event, eventToLines(event));
         } else {
-          await useFullRegistry(work, flags, ({ registry }) => watchKeys(work, registry, path, omitFileFlag(flags)));
+          await useDirectly(runtime, flags, ({ registry }) => watchKeys(runtime, registry, path, omitFileFlag(flags)));
         }
       },
     }),
   ];
 }
 
-function lockAndCopyCommands(use: UseRegistry, withRegistry: WithRegistry): readonly Entry[] {
+function lockAndCopyCommands(useDirectly: UseRegistry, withRegistry: WithRegistry): readonly FeatureEntry[] {
   const requiredText = having(anyText, { required: true });
   return [
     defineNodeCommand({
       usage: 'registry lock <name> <command...>',
       summary: 'run a command while a lock is held: lock NAME -- COMMAND',
       flags: fields({
-        file,
+        file: configFileFlag,
         waitMs: flag('--wait <TIME>', 'give up after this time, such as 30s; 0 tries once', duration({ min: 0 })),
         sessionMs: flag(
           '--session <TIME>',
@@ -181,10 +190,10 @@ function lockAndCopyCommands(use: UseRegistry, withRegistry: WithRegistry): read
           duration({ defaultValue: '5s' }),
         ),
       }),
-      run: (work, input) =>
-        usesConsole(work, input)
-          ? runLocked(work.terminal, lockAtConsole(work, input.sessionMs), input)
-          : use(work, input, ({ registry }) => runLocked(work.terminal, registry, input)),
+      run: (runtime, input) =>
+        usesConsole(runtime, input)
+          ? runLocked(runtime.terminal, lockAtConsole(runtime, input.sessionMs), input)
+          : useDirectly(runtime, input, ({ registry }) => runLocked(runtime.terminal, registry, input)),
     }),
     defineNodeCommand({
       usage: 'registry copy',
@@ -199,9 +208,9 @@ function lockAndCopyCommands(use: UseRegistry, withRegistry: WithRegistry): read
         overwrite: flag('--overwrite', 'replace all keys of a target that is not empty', toggle),
         resetTokens: flag('--reset-tokens', 'do not keep fencing tokens growing', toggle),
       }),
-      run: (work, { from, to, follow, ...copyFlags }) => {
+      run: (runtime, { from, to, follow, ...copyFlags }) => {
         if (from === to) throw new ClusterError('invalid-options', '--from and --to must be different registries');
-        const { terminal } = work;
+        const { terminal } = runtime;
         const until = follow ? { until: terminal.signal } : {};
         const options = {
           ...copyFlags,
@@ -209,34 +218,39 @@ function lockAndCopyCommands(use: UseRegistry, withRegistry: WithRegistry): read
           clock: new NodeClock(),
           report: (line: string) => terminal.line(line),
         };
-        const { key } = work;
+        const { key } = runtime;
         const copy = (source: CopySource): Promise<void> =>
-          withRegistry(work, { ...toLocation(to), key }, (target) => copyRegistry(source, target.registry, options));
+          withRegistry(runtime, { ...toLocation(to), key }, (target) => copyRegistry(source, target.registry, options));
         if (from !== undefined) {
-          return withRegistry(work, { ...toLocation(from), key }, ({ registry }) => copy(registry));
+          return withRegistry(runtime, { ...toLocation(from), key }, ({ registry }) => copy(registry));
         }
-        return usesConsole(work, {}) ? copy(exportAtConsole(work)) : use(work, {}, ({ registry }) => copy(registry));
+        return usesConsole(runtime, {})
+          ? copy(exportAtConsole(runtime))
+          : useDirectly(runtime, {}, ({ registry }) => copy(registry));
       },
     }),
   ];
 }
 
-function voterCommands(use: UseRegistry<RegistryBasics>): readonly Entry[] {
-  const defineChangeCommand = (action: 'add' | 'remove', summary: string): Entry =>
+function voterCommands(useConsoleOrDirectly: UseRegistry<RegistryBasics>): readonly FeatureEntry[] {
+  const defineChangeCommand = (action: 'add' | 'remove', summary: string): FeatureEntry =>
     defineNodeCommand({
       usage: `registry voters ${action} <address>`,
       summary,
-      flags: fields({ file }),
-      run: (work, { address, ...flags }) =>
-        use(work, flags, (open) => changeVoters(work, open, action, address), [`registry/voters/${action}`, address]),
+      flags: fields({ file: configFileFlag }),
+      run: (runtime, { address, ...flags }) =>
+        useConsoleOrDirectly(runtime, flags, (open) => changeVoters(runtime, open, action, address), [
+          `registry/voters/${action}`,
+          address,
+        ]),
     });
   return [
     defineGroup('registry voters', 'show and change the voters'),
     defineNodeCommand({
       usage: 'registry voters status',
       summary: 'show the state of each voter',
-      flags: fields({ file }),
-      run: (work, flags) => use(work, flags, (open) => showVoters(work, open)),
+      flags: fields({ file: configFileFlag }),
+      run: (runtime, flags) => useConsoleOrDirectly(runtime, flags, (open) => showVoters(runtime, open)),
     }),
     defineChangeCommand('add', 'make a running node with --data a voter'),
     defineChangeCommand('remove', 'remove a voter; its node keeps running'),

@@ -17,14 +17,14 @@ export interface FinderListener {
 }
 
 /** An open channel to one voter address. */
-interface Contact {
+interface VoterConnection {
   readonly address: string;
   readonly channel: Channel;
   status?: VoterStatus;
   /** The reason that this voter has reported for not voting, such as a full disk. */
-  fault?: string | undefined;
+  notVotingReason?: string | undefined;
   /** When the last status query was sent. */
-  askedAt: number;
+  queriedAt: number;
   /** When the pending status query was sent. Any message from the voter resets it to `undefined`. */
   silentSince: number | undefined;
 }
@@ -62,8 +62,8 @@ const statusQuery = encodeQueries([{ type: 'status', id: 0, subject: '', revisio
 export class LeaderFinder {
   readonly #deps: FinderDeps;
   readonly #listener: FinderListener;
-  readonly #contacts = new Map<string, Contact>();
-  #leader: Contact | undefined;
+  readonly #contacts = new Map<string, VoterConnection>();
+  #leader: VoterConnection | undefined;
   /** The status with the newest voter list: that of a leader, or else the one with the highest commit index. */
   #newestStatus: VoterStatus | undefined;
   /**
@@ -92,7 +92,7 @@ export class LeaderFinder {
 
   /** The errors reported by voters that are running but cannot vote. */
   get voterErrors(): readonly string[] {
-    return [...this.#contacts.values()].flatMap(({ fault }) => fault ?? []);
+    return [...this.#contacts.values()].flatMap(({ notVotingReason }) => notVotingReason ?? []);
   }
 
   get isSearching(): boolean {
@@ -126,8 +126,8 @@ export class LeaderFinder {
   }
 
   /** Returns the channel for stale reads: that of the responsive voter with the highest commit index. */
-  findReadable(): Channel | undefined {
-    let best: Contact | undefined;
+  findChannelForStaleReads(): Channel | undefined {
+    let best: VoterConnection | undefined;
     for (const contact of this.#contacts.values()) {
       if (this.#silentMs(contact) < suspectMs && (contact.status?.index ?? 0) > (best?.status?.index ?? 0)) {
         best = contact;
@@ -156,7 +156,7 @@ export class LeaderFinder {
   #pollVoters(now: number): void {
     const leader = this.#leader;
     if (leader !== undefined && this.#silentMs(leader) < suspectMs) {
-      if (now - leader.askedAt >= pingMs) this.#queryStatus(leader);
+      if (now - leader.queriedAt >= pingMs) this.#queryStatus(leader);
       for (const contact of this.#contacts.values()) if (contact !== leader) this.#drop(contact);
       return;
     }
@@ -174,28 +174,28 @@ export class LeaderFinder {
     this.#leader = undefined;
   }
 
-  #silentMs({ silentSince }: Contact): number {
+  #silentMs({ silentSince }: VoterConnection): number {
     return silentSince === undefined ? 0 : this.#deps.clock.now() - silentSince;
   }
 
-  #queryStatus(contact: Contact): void {
+  #queryStatus(contact: VoterConnection): void {
     if (contact.silentSince !== undefined) return;
-    contact.askedAt = this.#deps.clock.now();
-    contact.silentSince = contact.askedAt;
+    contact.queriedAt = this.#deps.clock.now();
+    contact.silentSince = contact.queriedAt;
     contact.channel.send(statusQuery);
   }
 
-  #dial(address: string): Contact {
+  #dial(address: string): VoterConnection {
     const channel = this.#deps.dial(address, {
       message: (bytes) => this.#onMessage(contact, bytes),
       closed: () => this.#drop(contact),
     });
-    const contact: Contact = { address, channel, askedAt: 0, silentSince: undefined };
+    const contact: VoterConnection = { address, channel, queriedAt: 0, silentSince: undefined };
     this.#contacts.set(address, contact);
     return contact;
   }
 
-  #onMessage(contact: Contact, bytes: Uint8Array): void {
+  #onMessage(contact: VoterConnection, bytes: Uint8Array): void {
     const responses = decodeResponses(bytes);
     if (responses === undefined) this.#drop(contact);
     contact.silentSince = undefined;
@@ -203,19 +203,19 @@ export class LeaderFinder {
       if (this.#contacts.get(contact.address) !== contact) return;
       if (response.type === 'status') this.#onStatus(contact, response.status);
       // Status queries have id 0, so this error says why the voter cannot vote.
-      else if (response.type === 'error' && response.id === 0) contact.fault = response.message;
+      else if (response.type === 'error' && response.id === 0) contact.notVotingReason = response.message;
       else this.#listener.responded(response);
     }
     if (contact === this.#leader) this.#searchingSince = undefined;
   }
 
-  #onStatus(contact: Contact, status: VoterStatus): void {
+  #onStatus(contact: VoterConnection, status: VoterStatus): void {
     const oldLeader = this.#leader;
     // Without a leader, -1 lets any term win.
     const oldTerm = oldLeader?.status?.term ?? -1;
     const isLeader = status.role === 'leader';
     contact.status = status;
-    contact.fault = undefined;
+    contact.notVotingReason = undefined;
     if (isLeader || status.index > this.index) this.#newestStatus = status;
     if (contact === oldLeader) {
       if (!isLeader || status.term !== oldTerm) this.#drop(contact, status.isolatedMs);
@@ -231,7 +231,7 @@ export class LeaderFinder {
    * Closes a channel. If it is the leader's, a search begins. `isolatedMs` is how long that leader reported to have
    * been without a majority, and counts as search time already spent.
    */
-  #drop(contact: Contact, isolatedMs = 0): void {
+  #drop(contact: VoterConnection, isolatedMs = 0): void {
     contact.channel.close();
     this.#contacts.delete(contact.address);
     if (contact !== this.#leader) return;

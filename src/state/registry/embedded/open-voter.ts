@@ -122,10 +122,10 @@ async function persistOnStart(data: VoterData, disk: VoterDisk, hasMark = false)
 }
 
 async function recover(deps: VoterDeps, storage: NodeStorage, mark: LogMark, error: ClusterError): Promise<VoterData> {
-  const { logger, firstVoters, acceptCorruption } = deps;
+  const { logger, initialVoters, acceptCorruption } = deps;
   const corruption = withoutCode(error.message);
   // If the mark does not have the number of voters (0), use the initial voters from the options.
-  const isAlone = mark.voters === 0 ? firstVoters === 'self' || firstVoters.length === 1 : mark.voters === 1;
+  const isAlone = mark.voters === 0 ? initialVoters === 'self' || initialVoters.length === 1 : mark.voters === 1;
   if (!isAlone) {
     logger.error('the data of this voter is corrupt, so it joins as a new voter: check the disk', {
       damage: corruption,
@@ -201,15 +201,15 @@ export function logOf({ snapshot, entries }: VoterData): RaftLog {
  * Throws if the data directory was copied from a cluster with other addresses. The copy would dial the original voters,
  * and vote under the id of one of them. Only IP addresses are compared, because host names may be aliases.
  */
-function rejectCopiedDirectory({ firstVoters, address }: VoterDeps, data: VoterData): void {
+function rejectCopiedDirectory({ initialVoters, address }: VoterDeps, data: VoterData): void {
   const { voters } = logOf(data);
   const stored = voters.map((voter) => voter.address);
   // It is a copy only if the options name this node as a voter, the data lists it among several voters, and the two
   // lists share no address.
-  if (firstVoters === 'self' || !firstVoters.includes(address) || stored.length < 2) return;
-  if (!voters.some(({ id }) => id === data.id) || stored.some((one) => firstVoters.includes(one))) return;
+  if (initialVoters === 'self' || !initialVoters.includes(address) || stored.length < 2) return;
+  if (!voters.some(({ id }) => id === data.id) || stored.some((one) => initialVoters.includes(one))) return;
   if ([...stored, address].some((one) => findIp(findAddress(one)?.host ?? '') === undefined)) return;
-  const difference = `this data directory has the voters ${stored.join(', ')}, but the options name ${firstVoters.join(', ')}`;
+  const difference = `this data directory has the voters ${stored.join(', ')}, but the options name ${initialVoters.join(', ')}`;
   const advice = 'prepare a backup for the new addresses with scalebus restore BACKUP FOLDER --voter NAME=HOST:PORT';
   throw new ClusterError('invalid-options', `${difference}: ${advice}`);
 }
@@ -219,11 +219,11 @@ function rejectCopiedDirectory({ firstVoters, address }: VoterDeps, data: VoterD
  * and it leaves loopback when it grows into a cluster.
  */
 function withUpdatedAddress(deps: VoterDeps, data: VoterData): VoterData {
-  const { firstVoters, address } = deps;
+  const { initialVoters, address } = deps;
   const [soleVoter, ...others] = logOf(data).voters;
   if (others.length > 0 || soleVoter?.id !== data.id || soleVoter.address === address) return data;
   const hasMoved =
-    firstVoters === 'self' || (firstVoters.includes(address) && !firstVoters.includes(soleVoter.address));
+    initialVoters === 'self' || (initialVoters.includes(address) && !initialVoters.includes(soleVoter.address));
   return hasMoved ? restartAsSoleVoter(deps, data, applyAll(data)) : data;
 }
 

@@ -46,7 +46,7 @@ function isDiskError(error: unknown): error is ClusterError {
  */
 export class RegistryServer {
   /** Number of malformed messages received. Each one closes its channel. */
-  malformed = 0;
+  malformedMessageCount = 0;
   readonly #deps: VoterDeps;
   readonly #onChange: (status: VoterStatus) => void;
   readonly #initialVoters: readonly string[];
@@ -82,7 +82,7 @@ export class RegistryServer {
 
   constructor(deps: VoterDeps, onChange: (status: VoterStatus) => void) {
     this.#onChange = onChange;
-    this.#initialVoters = deps.firstVoters === 'self' ? [deps.address] : deps.firstVoters;
+    this.#initialVoters = deps.initialVoters === 'self' ? [deps.address] : deps.initialVoters;
     this.#ownAddresses = new Set([deps.address]);
     this.dial = (address, listener) => {
       if (this.#ownAddresses.has(address)) {
@@ -105,7 +105,7 @@ export class RegistryServer {
   }
 
   get status(): VoterStatus {
-    const { nodeName: node, announced } = this.#deps;
+    const { nodeName: node, announcedVoters } = this.#deps;
     const status = this.#voter?.status ?? {
       role: 'client',
       node,
@@ -118,7 +118,7 @@ export class RegistryServer {
     };
     if (status.role === 'leader' || status.role === 'follower') return status;
     // This node is in no contact with a leader, so add the voter addresses that other members announce.
-    const knownVoters = [...status.voters, ...announced()];
+    const knownVoters = [...status.voters, ...announcedVoters()];
     return { ...status, voters: knownVoters.length > 0 ? [...new Set(knownVoters)] : this.#initialVoters };
   }
 
@@ -132,10 +132,12 @@ export class RegistryServer {
    * registry cannot afford to lose another voter. The argument has the voter list of each other voter. All of them must
    * contain the address, because a single list may be out of date.
    */
-  awaitsReadmission(lists: readonly (readonly string[])[]): boolean {
+  awaitsReadmission(voterListsOfPeers: readonly (readonly string[])[]): boolean {
     if (!this.mayAwaitReadmission || this.#failure !== undefined) return false;
     if (this.#deps.clock.now() < this.#readmissionDeadline) return true;
-    return lists.length > 0 && lists.every((list) => list.some((address) => this.#mayBeOwn(address)));
+    return (
+      voterListsOfPeers.length > 0 && voterListsOfPeers.every((list) => list.some((address) => this.#mayBeOwn(address)))
+    );
   }
 
   #mayBeOwn(address: string): boolean {
@@ -192,7 +194,7 @@ export class RegistryServer {
       ) {
         return;
       }
-      this.malformed += 1;
+      this.malformedMessageCount += 1;
       closed();
     };
     return { message, closed };
@@ -288,7 +290,7 @@ export class RegistryServer {
   }
 
   #onFailure(error: ClusterError): void {
-    const { clock, concerns, logger, nodeName } = this.#deps;
+    const { clock, health, logger, nodeName } = this.#deps;
     if (this.#isStopped) return;
     const isFull = error.code === 'disk-full';
     this.#cancelReopening?.();
@@ -301,7 +303,7 @@ export class RegistryServer {
     const message = `node ${nodeName} does not vote, because ${isFull ? 'its disk is full' : `it has failed with ${error.code}`}`;
     this.#failure = {
       reason: new ClusterError(error.code, `${message}: ${remedy}`),
-      clear: concerns.raise({ check: 'registry', kind: 'stopped', subject: `voter ${nodeName}`, message, remedy }),
+      clear: health.raise({ check: 'registry', kind: 'stopped', subject: `voter ${nodeName}`, message, remedy }),
     };
     this.#changed();
   }
@@ -345,9 +347,9 @@ export class RegistryServer {
     if (log?.voters.length === votersMax && log.voters.some(({ address }) => this.#ownAddresses.has(address))) {
       this.#readmissionDeadline = this.#deps.clock.now() + changeMsMax;
     }
-    for (const [caller, isClient] of this.#callers) {
+    for (const [caller, wantsStatus] of this.#callers) {
       if (status.role !== 'leader') caller.unfollowAll();
-      if (isClient) this.#sendStatus(caller);
+      if (wantsStatus) this.#sendStatus(caller);
     }
     this.#onChange(this.#voter?.status ?? status);
   }
@@ -365,11 +367,11 @@ export class RegistryServer {
   }
 
   async #startInitialVoter(): Promise<void> {
-    const { announced, logger } = this.#deps;
+    const { announcedVoters, logger } = this.#deps;
     if (this.#initialVoters.length > 1) this.#checkStorage();
-    else if (this.#voter === undefined && announced().length > 0) {
+    else if (this.#voter === undefined && announcedVoters().length > 0) {
       logger.warn('the cluster has a registry already, so this node uses it and starts no second one', {
-        voters: announced(),
+        voters: announcedVoters(),
       });
       return;
     }
@@ -391,7 +393,7 @@ export class RegistryServer {
    * the first initial voter runs this. A voter that has lost its disk therefore never creates a second registry.
    */
   async #bootstrap(voter: VoterDriver, warnAt: number): Promise<void> {
-    const { clock, announced, logger } = this.#deps;
+    const { clock, announcedVoters, logger } = this.#deps;
     if (voter.isStopped || voter.machine.log.last > 0) return;
     // Returns the voter at an address, with an empty id if it is unreachable, has data, or has another voter list.
     const probeVoter = async (address: string): Promise<{ readonly id: string; readonly address: string }> => {
@@ -403,7 +405,7 @@ export class RegistryServer {
     const voters = await Promise.all(this.#initialVoters.map(probeVoter));
     if (this.#isStopped) return;
     const ids = new Set(voters.map(({ id }) => id));
-    if (!ids.has('') && ids.size === voters.length && announced().length === 0) {
+    if (!ids.has('') && ids.size === voters.length && announcedVoters().length === 0) {
       voter.bootstrap(voters);
       return;
     }

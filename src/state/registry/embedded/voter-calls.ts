@@ -21,14 +21,14 @@ interface Call {
   readonly resolve: (result: Result) => void;
   readonly reject: (error: ClusterError) => void;
   /** Number of times that the request was sent to a leader. */
-  sent: number;
+  sendCount: number;
   /**
    * The commit index that this client knew when it first sent the request. The voters cache the results of commands to
    * deduplicate retries, and use this index to tell whether an earlier attempt is too old to be in that cache.
    */
   sinceIndex: number;
   /** The channel on which a stale read was sent while there was no leader. */
-  readAt?: Channel;
+  staleReadChannel?: Channel;
 }
 
 const callsMax = 100_000;
@@ -55,7 +55,7 @@ export class VoterCalls {
   /** Pending calls by id. Insertion order is the order of both ids and deadlines. */
   readonly #calls = new Map<number, Call>();
   /** The listeners of the open watches, by the id of their request. */
-  readonly #followers = new Map<number, ChangeFollower>();
+  readonly #watchListeners = new Map<number, ChangeFollower>();
   #unsent: Call[] = [];
   #cancelTick: CancelTimer | undefined;
   #isClosed = false;
@@ -75,19 +75,19 @@ export class VoterCalls {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw new ClusterError('stopped', 'the node has stopped', { ran: false });
       if (this.#calls.size >= callsMax) throw new ClusterError('overloaded', `${callsMax} calls wait for the registry`);
-      const call = { request, deadline: clock.now() + timeoutMs, resolve, reject, sent: 0, sinceIndex: 0 };
+      const call = { request, deadline: clock.now() + timeoutMs, resolve, reject, sendCount: 0, sinceIndex: 0 };
       this.#calls.set(request.id, call);
       if (this.#unsent.push(call) === 1) clock.afterTurn(() => this.#flush());
     });
   }
 
   follow(query: Query, follower: ChangeFollower): Unlisten {
-    this.#followers.set(query.id, follower);
+    this.#watchListeners.set(query.id, follower);
     this.call(query).catch((error: unknown) => {
       if (stop()) follower.failed(ClusterError.from(error, 'internal'));
     });
     const stop = (): boolean => {
-      if (!this.#followers.delete(query.id)) return false;
+      if (!this.#watchListeners.delete(query.id)) return false;
       this.#calls.delete(query.id);
       this.#finder.leader?.send(encodeQueries([{ ...query, type: 'unfollow' }]));
       return true;
@@ -105,17 +105,17 @@ export class VoterCalls {
   #flush(): void {
     const calls = this.#unsent.filter(({ request }) => this.#calls.has(request.id));
     this.#unsent = [];
-    const { leader, isOutage, index } = this.#finder;
+    const { leader, isOutage, index: commitIndex } = this.#finder;
     if (leader === undefined || isOutage) {
       this.#handleWithoutLeader(calls);
       return;
     }
     const commands: Command[] = [];
     const queries: Query[] = [];
-    let sinceIndex = index;
+    let sinceIndex = commitIndex;
     for (const call of calls) {
-      if (call.sent === 0) call.sinceIndex = index;
-      call.sent += 1;
+      if (call.sendCount === 0) call.sinceIndex = commitIndex;
+      call.sendCount += 1;
       sinceIndex = Math.min(sinceIndex, call.sinceIndex);
       if ('subject' in call.request) queries.push(call.request);
       else commands.push(call.request);
@@ -138,25 +138,25 @@ export class VoterCalls {
     // If the election is overdue, fail a call just before its deadline with an error that says whether it may have run.
     // At the deadline it would fail with `deadline-exceeded`, which leaves that unknown.
     const expiringBy = isOverdue ? this.#deps.clock.now() + 2 * searchTickMs : -Infinity;
-    const readable = this.#finder.findReadable();
+    const staleReadChannel = this.#finder.findChannelForStaleReads();
     for (const call of calls) {
       const { request } = call;
       const isStale = request.type === 'stale-get' || request.type === 'stale-list';
-      if (isStale && readable !== undefined) {
-        if (call.readAt !== readable) readable.send(encodeQueries([request]));
-        call.readAt = readable;
+      if (isStale && staleReadChannel !== undefined) {
+        if (call.staleReadChannel !== staleReadChannel) staleReadChannel.send(encodeQueries([request]));
+        call.staleReadChannel = staleReadChannel;
       } else if (addresses.length === 0) this.#fail(call, noRegistryError());
       else if (isOutage || call.deadline <= expiringBy) {
-        this.#fail(call, outageError(this.#finder, isWrite(request) && call.sent > 0));
+        this.#fail(call, outageError(this.#finder, isWrite(request) && call.sendCount > 0));
       }
     }
   }
 
   #onLeaderChanged(): void {
-    for (const [id, follower] of this.#followers) {
+    for (const [id, follower] of this.#watchListeners) {
       // A watch that was never sent has received nothing, so it can wait for the next leader.
-      if (this.#calls.get(id)?.sent === 0) continue;
-      this.#followers.delete(id);
+      if (this.#calls.get(id)?.sendCount === 0) continue;
+      this.#watchListeners.delete(id);
       this.#calls.delete(id);
       follower.failed(new ClusterError('link-lost', 'the leader of the registry has changed'));
     }
@@ -167,7 +167,7 @@ export class VoterCalls {
 
   #onResponse(response: Exclude<VoterResponse, { type: 'status' }>): void {
     if (response.type === 'changes') {
-      this.#followers.get(response.id)?.changed(response.revision, response.changes);
+      this.#watchListeners.get(response.id)?.changed(response.revision, response.changes);
       return;
     }
     const call = this.#calls.get(response.id);
@@ -175,7 +175,7 @@ export class VoterCalls {
     this.#calls.delete(response.id);
     if (response.type === 'result') call.resolve(response);
     // This leader refused the command, but an earlier one may have accepted it, so report the outcome as unknown.
-    else if (response.code === 'overloaded' && call.sent > 1) {
+    else if (response.code === 'overloaded' && call.sendCount > 1) {
       call.reject(new ClusterError('link-lost', response.message));
     } else call.reject(new ClusterError(response.code, response.message));
   }
@@ -212,14 +212,14 @@ function isWrite(request: Command | Query): boolean {
   return !('subject' in request) || request.type === 'add' || request.type === 'remove';
 }
 
-function describeOutage({ index, voterErrors, reachesMajority, addresses }: LeaderFinder): string {
+function describeOutage({ index: commitIndex, voterErrors, reachesMajority, addresses }: LeaderFinder): string {
   const queried = `(asked: ${addresses.join(', ')})`;
   if (reachesMajority) {
     const advice = 'check their CPU load, their disks and the network between them';
     return [`a majority of the voters answers, but no leader does ${queried}`, ...voterErrors, advice].join('; ');
   }
   // A commit index of 0 suggests that the registry has never started.
-  const guess = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
+  const guess = commitIndex === 0 ? 'their first start needs all of them' : 'start the voters that are down';
   const advice = voterErrors.length > 0 ? voterErrors.join('; ') : `${guess}. ${slowVotersHint}`;
   return `no majority of the voters answers ${queried}; ${advice}`;
 }

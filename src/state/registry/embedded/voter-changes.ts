@@ -84,9 +84,13 @@ export class VoterChanges {
     for (const voter of this.#machine.log.voters) {
       if (this.#isQueryDue(voter) && !this.#isAlive(voter)) void this.#replace(voter);
     }
-    const dropped = this.#interruptedReplacement;
-    if (dropped !== undefined && this.#deps.clock.now() < dropped.untilMs && this.#isQueryDue(dropped.voter)) {
-      void this.#finishReplacing(dropped.voter);
+    const interrupted = this.#interruptedReplacement;
+    if (
+      interrupted !== undefined &&
+      this.#deps.clock.now() < interrupted.untilMs &&
+      this.#isQueryDue(interrupted.voter)
+    ) {
+      void this.#finishReplacing(interrupted.voter);
     }
   }
 
@@ -110,8 +114,8 @@ export class VoterChanges {
       const id = await this.#enlist(address);
       if (id === oldId) return;
       // Wait until the old id is gone, the new one is added, or the new one has caught up but the list is full.
-      await this.#runUntilDone(() => !isListed() || this.#admit({ id, address }) || this.#waitsForSpace(id));
-      const needsSpace = isListed() && this.#waitsForSpace(id);
+      await this.#runUntilDone(() => !isListed() || this.#admit({ id, address }) || this.#isCaughtUpButListFull(id));
+      const needsSpace = isListed() && this.#isCaughtUpButListFull(id);
       await this.#runUntilDone(() => this.#remove(address, { id: oldId }));
       if (needsSpace) await this.#admitAfterRemoval({ id, address });
       logger.warn(replacedMessage, { address });
@@ -166,7 +170,7 @@ export class VoterChanges {
   }
 
   /** Whether a new voter has caught up but cannot be added, because the list is full. */
-  #waitsForSpace(id: string): boolean {
+  #isCaughtUpButListFull(id: string): boolean {
     const { log, progress } = this.#machine;
     if (log.voters.length < votersMax || log.voters.some((voter) => voter.id === id)) return false;
     // The last entry that the voter has must include the latest change of the voter list, and be close to the commit

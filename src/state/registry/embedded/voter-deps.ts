@@ -16,18 +16,18 @@ export interface VoterDeps {
   readonly random: Random;
   readonly logger: Logger;
   /** Collects the warnings that `scalebus status` shows. */
-  readonly concerns: NodeHealth;
+  readonly health: NodeHealth;
   /** The node's data directory, or `undefined` if it has none. */
   readonly storage: NodeStorage | undefined;
   readonly dial: DialChannel;
   /** Returns an id that no other voter or client has. */
   readonly createId: () => string;
   /** Addresses of the initial voters from the options, sorted. `self` means that this node is the only one. */
-  readonly firstVoters: readonly string[] | 'self';
+  readonly initialVoters: readonly string[] | 'self';
   /** Lets a sole voter continue with the readable part of corrupt data. */
   readonly acceptCorruption: boolean;
   /** The voter addresses that other members announce. */
-  readonly announced: () => readonly string[];
+  readonly announcedVoters: () => readonly string[];
   /** Minimum growth of the log between two snapshots. Simulations set it low. */
   readonly snapshotBytes: number;
 }

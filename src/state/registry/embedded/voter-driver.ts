@@ -380,22 +380,22 @@ export class VoterDriver {
       .catch((error: unknown) => logger.debug('the length of the log of the registry was not noted', { error }));
   }
 
-  /** Replaces the committed entries with a snapshot. With `erases`, none of them remains in the log or on the disk. */
-  #compact(erases = false): Promise<void> {
+  /** Replaces the committed entries with a snapshot. With `erasesOldRecords`, none of them remains in the log or on the disk. */
+  #compact(erasesOldRecords = false): Promise<void> {
     const { commit: index, log } = this.machine;
     const term = must(log.termAt(index), 'the term of a committed entry');
     const snapshot = { index, term, voters: log.votersAt(index), data: this.state.toSnapshot() };
     const entries = Array.from({ length: log.last - index }, (_, offset) => log.entryAt(index + 1 + offset));
-    const storing = this.#checkpoint({ snapshot, entries }, erases);
+    const storing = this.#checkpoint({ snapshot, entries }, erasesOldRecords);
     // Retain a quarter of the entries for followers that are slightly behind.
-    this.machine.compact(snapshot, erases ? 0 : Math.floor((index - log.start) / 4));
+    this.machine.compact(snapshot, erasesOldRecords ? 0 : Math.floor((index - log.start) / 4));
     return storing;
   }
 
   /** Writes a checkpoint. A failure stops this voter, so the caller may ignore the result. */
   #checkpoint(
     { snapshot, entries }: Pick<VoterData, 'snapshot' | 'entries'>,
-    erases: boolean,
+    erasesOldRecords: boolean,
     step?: () => void,
   ): Promise<void> {
     this.#bytesSinceCheckpoint = 0;
@@ -405,7 +405,7 @@ export class VoterDriver {
     }
     const storing = this.#disk.checkpoint(
       { ...this.#identityAndVote, snapshot, entries, commit: snapshot?.index ?? 0 },
-      erases,
+      erasesOldRecords,
     );
     this.#whenStored(storing, () => {
       this.#pendingCheckpoints -= 1;

@@ -14,17 +14,20 @@ const undialableWarning: Omit<Concern, 'subject'> = {
 };
 
 /**
- * Returns one warning for each voter that does not respond at its address. `reachOf` returns `dialed` for a healthy
+ * Returns one warning for each voter that does not respond at its address. `reachabilityOf` returns `dialed` for a healthy
  * voter, `undialed` for one that responds only on a connection that it opened itself, and otherwise `silent`. The
  * `drain` command depends on the format of `subject`.
  */
-export function findVoterWarnings(voters: readonly Voter[], reachOf: (id: string) => Reachability): readonly Concern[] {
-  const responding = voters.filter(({ id }) => reachOf(id) !== 'silent').length;
+export function findVoterWarnings(
+  voters: readonly Voter[],
+  reachabilityOf: (id: string) => Reachability,
+): readonly Concern[] {
+  const responding = voters.filter(({ id }) => reachabilityOf(id) !== 'silent').length;
   const majority = Math.floor(voters.length / 2) + 1;
   const hasMajority = responding >= majority;
   return voters.flatMap(({ id, address }): Concern | [] => {
-    const [reach, subject] = [reachOf(id), `voter ${address}`];
-    if (reach !== 'silent') return reach === 'dialed' ? [] : { ...undialableWarning, subject };
+    const [reachability, subject] = [reachabilityOf(id), `voter ${address}`];
+    if (reachability !== 'silent') return reachability === 'dialed' ? [] : { ...undialableWarning, subject };
     return {
       kind: hasMajority ? 'at-risk' : 'stopped',
       subject,

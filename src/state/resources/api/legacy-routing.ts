@@ -21,17 +21,17 @@ export const variablesTag = 'reads-variables';
 export const beforeTag = 'compares-before';
 
 /** Tag of a service instance that supports grace periods and `CommitOptions`. */
-export const gracesTag = 'keeps-graces';
+export const gracePeriodsTag = 'keeps-graces';
 
 /** Lists the instances of the resource service. */
-export type Instances = () => Promise<readonly ServiceInstance[]>;
+export type ListInstances = () => Promise<readonly ServiceInstance[]>;
 
 /**
  * Guards a dry run or a purge. Returns the nodes of these instances if all of them support it, and otherwise throws
  * `incompatible`.
  */
 export function requireGracePeriodSupport(instances: readonly ServiceInstance[]): readonly string[] {
-  if (instances.length > 0 && findMissingCapability(instances, byTag(gracesTag)).length === 0) {
+  if (instances.length > 0 && findMissingCapability(instances, byTag(gracePeriodsTag)).length === 0) {
     return instances.map(({ node }) => node);
   }
   throw new ClusterError('incompatible', 'a dry run or a purge needs this release on all nodes: upgrade them first', {
@@ -40,7 +40,7 @@ export function requireGracePeriodSupport(instances: readonly ServiceInstance[])
 }
 
 /** Returns the nodes that have the `test` method. Throws `incompatible` if there are none. */
-export async function findAbleToTest(_sources: unknown, instances: Instances): Promise<readonly string[]> {
+export async function findNodesForTest(_sources: unknown, instances: ListInstances): Promise<readonly string[]> {
   return requireNodes(findCapable(await instances(), byMethod('test')), 'test a connection');
 }
 
@@ -49,11 +49,11 @@ export async function findAbleToTest(_sources: unknown, instances: Instances): P
  * nodes that check it qualify, because an older node would ignore it. Variables need no separate test then, because
  * every release that checks `before` also resolves them.
  */
-export async function findAbleToCompare(
+export async function findNodesForApply(
   sources: readonly ResourceSource[],
-  instances: Instances,
+  instances: ListInstances,
 ): Promise<readonly string[] | undefined> {
-  if (sources.every(({ before }) => before === undefined)) return findAbleToRead(sources, instances);
+  if (sources.every(({ before }) => before === undefined)) return findNodesForVariables(sources, instances);
   const all = await instances();
   if (findMissingCapability(all, byTag(beforeTag)).length === 0) return undefined;
   return requireNodes(findCapable(all, byTag(beforeTag)), 'check that a resource is unchanged');
@@ -64,9 +64,9 @@ export async function findAbleToCompare(
  * the nodes that resolve variables qualify. An older node would store `${NAME}` as the secret itself, so that a bridge,
  * for example, would send that string as its password.
  */
-export async function findAbleToRead(
+export async function findNodesForVariables(
   sources: readonly ResourceSource[],
-  instances: Instances,
+  instances: ListInstances,
 ): Promise<readonly string[] | undefined> {
   // Avoid parsing YAML that cannot refer to a variable. A reference is written as `${NAME}`, or as `env: BROKER_NAME`.
   if (!sources.some((source) => /\$\{|BROKER_/.test(source.text))) return undefined;

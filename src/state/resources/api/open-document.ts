@@ -37,7 +37,9 @@ export function* openInSlices(resource: StoredResource, warn?: (message: string)
   const files = new Map(Object.entries(resource.files));
   // The fields are read in two forms: parsed, and with each scalar as the string that its author typed, so that `0123`
   // stays `'0123'`. The callback supplies the contents for `!file NAME`.
-  const { value, typed } = yield* parseOne(source).valuesInSlices((name) => contentOf(files.get(name)));
+  const { value: parsedValues, asWritten: rawStrings } = yield* parseOne(source).valuesInSlices((name) =>
+    contentOf(files.get(name)),
+  );
   yield;
   // Revision 0 marks an uncommitted draft. A committed document without `sourceWithVariables` was stored before
   // variables were supported, so its `${...}` stay literal.
@@ -48,7 +50,7 @@ export function* openInSlices(resource: StoredResource, warn?: (message: string)
     const { tenant: _named, ...fieldsWithoutTenant } = kindFields(parsedFields);
     return tenant === undefined ? kindFields(parsedFields) : fieldsWithoutTenant;
   };
-  const fields = pickKindFields(value);
+  const fields = pickKindFields(parsedValues);
   yield;
   return {
     name: id.slice(id.indexOf('/') + 1),
@@ -56,7 +58,7 @@ export function* openInSlices(resource: StoredResource, warn?: (message: string)
     ...(phase !== undefined && { phase }),
     ...(revision === 0 ? { isDraft: true } : { revision }),
     fields,
-    texts: pickKindFields(typed),
+    texts: pickKindFields(rawStrings),
     files,
     source,
     ...(keepsPlaceholders ? { keepsPlaceholders, warn } : {}),
@@ -106,10 +108,10 @@ export function locateError(source: string, error: unknown): readonly DocumentEr
   const message = withoutCode(errorText(error));
   const document = parseOne(source);
   const { contents } = document.tree;
-  const offset = findMention(contents, message, true)?.offset ?? contents?.range[0] ?? 0;
+  const offset = findMention(contents, message, true)?.documentOffset ?? contents?.range[0] ?? 0;
   const errors = Array.isArray(details) ? details.map(moveToListName) : [];
   // `'name'` points at the name of a field rather than at its value.
-  return document.locate({ details: errors }, [], 'name') ?? [{ ...document.placeAt(offset), message }];
+  return document.locate({ details: errors }, [], 'name') ?? [{ ...document.positionAt(offset), message }];
 }
 
 /**
@@ -130,9 +132,9 @@ export function isDocumentError(value: unknown): value is DocumentError {
 
 interface Mention {
   /** Position of the field or value in the error message. */
-  readonly index: number;
+  readonly messageOffset: number;
   /** Position of the field or value in the document. */
-  readonly offset: number;
+  readonly documentOffset: number;
 }
 
 /**
@@ -145,12 +147,14 @@ function findMention(node: unknown, message: string, isRoot = false): Mention | 
     // Escape the text for a regular expression, and match it only as a whole word that is not part of a path.
     const word = text.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`);
     const index = message.search(new RegExp(`(?<![\\w/])${word}(?![\\w/])`));
-    return index < 0 ? undefined : { index, offset: node.range?.[0] ?? 0 };
+    return index < 0 ? undefined : { messageOffset: index, documentOffset: node.range?.[0] ?? 0 };
   }
   if (isPair(node)) {
     const key = findMention(node.key, message);
     const inner = isScalar(node.value) ? undefined : findMention(node.value, message);
-    return key === undefined ? inner : { index: key.index, offset: (inner ?? key).offset };
+    return key === undefined
+      ? inner
+      : { messageOffset: key.messageOffset, documentOffset: (inner ?? key).documentOffset };
   }
   if (!isCollection(node)) return undefined;
   // Many messages contain words such as "name" by chance. So a field that all kinds share counts as mentioned only if
@@ -159,5 +163,5 @@ function findMention(node: unknown, message: string, isRoot = false): Mention | 
   const items = node.items.filter((item) => !isRoot || !isPair(item) || mayBeMentioned(String(item.key)));
   return items
     .flatMap((item) => findMention(item, message) ?? [])
-    .toSorted((left, right) => left.index - right.index)[0];
+    .toSorted((left, right) => left.messageOffset - right.messageOffset)[0];
 }

@@ -3,7 +3,7 @@
  * Commands and other features use it.
  *
  * `defineWire` creates the typed descriptor of one RPC method. For rolling upgrades, a descriptor can also have
- * `findAble`, which returns the nodes whose release supports a given input, or `undefined` if any node will do.
+ * `findSupportingNodes`, which returns the nodes whose release supports a given input, or `undefined` if any node will do.
  *
  * A command either calls the service directly, with the cluster key, or logs in at a node's web console, which relays
  * the call for that user.
@@ -20,10 +20,10 @@ import type { ConnectionTest } from '../../../host/resource-kind.js';
 import type { CommitOptions, ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from '../api.js';
 import { noRegistryMessage } from '../node-resources.js';
 import {
-  findAbleToCompare,
-  findAbleToRead,
-  findAbleToTest,
-  type Instances,
+  findNodesForApply,
+  findNodesForVariables,
+  findNodesForTest,
+  type ListInstances,
   requireGracePeriodSupport,
 } from './legacy-routing.js';
 
@@ -67,7 +67,10 @@ export function readCommitOptions(input: unknown): CommitOptions {
  * support these options. It is not enough to pick a capable node: an older console that relays the request would drop
  * the option, and a dry run would become a real commit.
  */
-export async function findAbleToCommit(input: unknown, instances: Instances): Promise<readonly string[] | undefined> {
+export async function findNodesForCommit(
+  input: unknown,
+  instances: ListInstances,
+): Promise<readonly string[] | undefined> {
   return Object.keys(readCommitOptions(input)).length === 0 ? undefined : requireGracePeriodSupport(await instances());
 }
 
@@ -99,20 +102,23 @@ export const get = defineWire(
 /** Writes documents as one commit. */
 export const apply = {
   ...defineWire(resourceService, 'apply', call<readonly Confirmable<ResourceSource>[], ResourceCommit>()),
-  findAble: async (sources: readonly ResourceSource[], instances: Instances): Promise<readonly string[] | undefined> =>
-    (await findAbleToCommit(sources, instances)) ?? findAbleToCompare(sources, instances),
+  findSupportingNodes: async (
+    sources: readonly ResourceSource[],
+    instances: ListInstances,
+  ): Promise<readonly string[] | undefined> =>
+    (await findNodesForCommit(sources, instances)) ?? findNodesForApply(sources, instances),
 };
 
 /** Returns the changes that documents would make. */
 export const diff = {
   ...defineWire(resourceService, 'diff', call<readonly ResourceSource[], readonly ResourceDifference[]>(idempotent)),
-  findAble: findAbleToRead,
+  findSupportingNodes: findNodesForVariables,
 };
 
 /** Tests the connections of the bridges among the documents, and changes nothing. */
 export const test = {
   ...defineWire(resourceService, 'test', call<readonly ResourceSource[], readonly ConnectionTest[]>()),
-  findAble: findAbleToTest,
+  findSupportingNodes: findNodesForTest,
 };
 
 /**

@@ -32,18 +32,18 @@ const itemsMax = 50_000;
 
 /**
  * Searches every feature of this node for the data of the given tenants, such as their devices and streams, without
- * changing anything. `scalebus tenant info` shows the `counts`, and the removal of a tenant deletes the `things`.
+ * changing anything. `scalebus tenant info` shows the `counts`, and the removal of a tenant deletes the `items`.
  */
 export async function searchNode(
   host: FeatureHost,
   names: readonly string[],
-): Promise<NodeSearchResult & { readonly things: readonly FoundItem[] }> {
+): Promise<NodeSearchResult & { readonly items: readonly FoundItem[] }> {
   const tenants = new Set(names);
   const counts = new Map<string, FoundCount>();
   const items: FoundItem[] = [];
   const doubts: string[] = [];
   const createCollector =
-    (isShared: boolean): TenantSearch['own'] =>
+    (isShared: boolean): TenantSearch['reportLocal'] =>
     (what, tenant, remove, size = 0) => {
       if (tenant === undefined || !tenants.has(tenant)) return;
       const key = `${tenant} ${what}`;
@@ -54,9 +54,9 @@ export async function searchNode(
   const search: TenantSearch = {
     tenants,
     includes: (tenant) => tenant !== undefined && tenants.has(tenant),
-    // A feature calls `own` for an item that only this node counts, and `shared` for one that others count too.
-    own: createCollector(false),
-    shared: createCollector(true),
+    // A feature calls `own` for an item that only this node counts, and `reportShared` for one that others count too.
+    reportLocal: createCollector(false),
+    reportShared: createCollector(true),
     markIncomplete: (why) => void doubts.push(why),
   };
   // Each feature that stores tenant data contributes one search function.
@@ -66,5 +66,5 @@ export async function searchNode(
       searchFeature(search).catch((error: unknown) => search.markIncomplete(withoutCode(errorText(error)))),
     ),
   );
-  return { counts: [...counts.values()], doubts, things: items };
+  return { counts: [...counts.values()], doubts, items: items };
 }

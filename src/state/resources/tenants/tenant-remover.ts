@@ -41,7 +41,7 @@ interface Removal {
   /** True while a round is deleting items. */
   isRemoving: boolean;
   /** The error that kept the last round from removing everything. */
-  trouble: string | undefined;
+  lastError: string | undefined;
   /** Messages about the nodes that could not be queried. Only the node that completes the removal sets them. */
   obstacles: readonly string[];
 }
@@ -86,8 +86,8 @@ export class TenantRemover {
     const pendingWork = tenants.flatMap((tenant) =>
       revision === undefined ? [] : (this.#findPendingWork(tenant, revision) ?? []),
     );
-    const { counts, doubts } = await searchNode(this.#deps.host, tenants);
-    return { counts, doubts: [...pendingWork, ...doubts] };
+    const { counts, doubts: localObstacles } = await searchNode(this.#deps.host, tenants);
+    return { counts, doubts: [...pendingWork, ...localObstacles] };
   }
 
   /**
@@ -97,7 +97,7 @@ export class TenantRemover {
   #findPendingWork(tenant: string, revision: number): string | undefined {
     if (!this.#hasStopped(tenant, revision)) return 'it still runs resources of the tenant';
     const removal = this.#removals.get(tenant);
-    return removal?.isRemoving === true ? 'it is removing data' : removal?.trouble;
+    return removal?.isRemoving === true ? 'it is removing data' : removal?.lastError;
   }
 
   #hasStopped(tenant: string, revision: number): boolean {
@@ -112,7 +112,7 @@ export class TenantRemover {
       if (tenant === undefined) continue;
       if (!this.#isRegistered && host.storage !== undefined) void this.#registerNode();
       if (phase !== 'removing' || this.#removals.get(tenant)?.revision === revision) continue;
-      void this.#run({ tenant, revision, isRemoving: false, trouble: undefined, obstacles: [] });
+      void this.#run({ tenant, revision, isRemoving: false, lastError: undefined, obstacles: [] });
     }
   }
 
@@ -146,7 +146,7 @@ export class TenantRemover {
         lastCount = count;
         if (count === 0) await this.#completeIfDone(removal);
       } catch (error) {
-        removal.trouble = withoutCode(errorText(error));
+        removal.lastError = withoutCode(errorText(error));
         host.parts.logger.debug('a round of the removal of a tenant has failed', { tenant: removal.tenant, error });
       }
       await this.#pause(roundsWithoutProgress);
@@ -158,9 +158,9 @@ export class TenantRemover {
   async #removeLocalData(removal: Removal): Promise<number> {
     const { host, mirror } = this.#deps;
     if (!this.#hasStopped(removal.tenant, removal.revision)) return 0;
-    const { things, counts } = await searchNode(host, [removal.tenant]);
+    const { items: things, counts } = await searchNode(host, [removal.tenant]);
     if (things.length === 0) {
-      removal.trouble = undefined;
+      removal.lastError = undefined;
       return 0;
     }
     removal.isRemoving = true;
@@ -168,7 +168,7 @@ export class TenantRemover {
       // Check again after the search, with the registry's current state. The mirror of a node that was offline can
       // predate a new tenant with the same name.
       if (this.#isActive(removal, (await mirror.current()).log)) {
-        removal.trouble = await this.#removeAll(removal, things);
+        removal.lastError = await this.#removeAll(removal, things);
       }
     } finally {
       removal.isRemoving = false;
@@ -180,11 +180,11 @@ export class TenantRemover {
   async #removeAll(removal: Removal, items: readonly FoundItem[]): Promise<string | undefined> {
     const { host, mirror } = this.#deps;
     let firstError: string | undefined;
-    const tryRemove = async ({ what, remove }: FoundItem): Promise<void> => {
+    const tryRemove = async ({ what: itemType, remove }: FoundItem): Promise<void> => {
       try {
         await remove();
       } catch (error) {
-        firstError ??= `it cannot remove ${what}: ${withoutCode(errorText(error))}`;
+        firstError ??= `it cannot remove ${itemType}: ${withoutCode(errorText(error))}`;
       }
     };
     for (let at = 0; at < items.length && this.#isActive(removal, mirror.log); at += removalConcurrency) {
@@ -209,10 +209,14 @@ export class TenantRemover {
     }
     for (let round = 0; round < 2; round += 1) {
       await this.#pause(0);
-      const { counts, doubts, obstacles } = await searchCluster(host, { tenants: [tenant], revision }, searchTimeoutMs);
+      const {
+        counts,
+        doubts: transientObstacles,
+        obstacles,
+      } = await searchCluster(host, { tenants: [tenant], revision }, searchTimeoutMs);
       // `obstacles` includes those that responding nodes have reported themselves, such as "it is removing data". They
       // usually clear within seconds, so the health warning omits them.
-      removal.obstacles = obstacles.filter((one) => !doubts.includes(one));
+      removal.obstacles = obstacles.filter((one) => !transientObstacles.includes(one));
       // Stop if any data is left, or if the search may have missed some.
       if (counts.size + obstacles.length > 0) return;
     }
@@ -231,7 +235,7 @@ export class TenantRemover {
   }
 }
 
-function toWarnings({ tenant, trouble, obstacles }: Removal): readonly Concern[] {
+function toWarnings({ tenant, lastError: trouble, obstacles }: Removal): readonly Concern[] {
   const message = trouble ?? obstacles[0];
   if (message === undefined) return [];
   return [

@@ -81,19 +81,31 @@ export interface AuditReport extends Rows<AuditEntry> {
  * selects the nodes that a caller may use during a rolling upgrade.
  */
 export const tenantWires = {
-  list: { ...defineWire(service, 'tenants', call<undefined, readonly TenantRow[]>(idempotent)), findAble },
-  info: { ...defineWire(service, 'tenantInfo', call<Named, TenantReport>(idempotent)), findAble },
-  suspend: { ...defineWire(service, 'suspendTenant', call<Named, ResourceCommit>()), findAble },
-  resume: { ...defineWire(service, 'resumeTenant', call<Named, ResourceCommit>()), findAble },
-  restore: { ...defineWire(service, 'restoreTenant', call<Named, TenantReport>()), findAble },
+  list: {
+    ...defineWire(service, 'tenants', call<undefined, readonly TenantRow[]>(idempotent)),
+    findSupportingNodes: findAble,
+  },
+  info: { ...defineWire(service, 'tenantInfo', call<Named, TenantReport>(idempotent)), findSupportingNodes: findAble },
+  suspend: { ...defineWire(service, 'suspendTenant', call<Named, ResourceCommit>()), findSupportingNodes: findAble },
+  resume: { ...defineWire(service, 'resumeTenant', call<Named, ResourceCommit>()), findSupportingNodes: findAble },
+  restore: { ...defineWire(service, 'restoreTenant', call<Named, TenantReport>()), findSupportingNodes: findAble },
   remove: {
     ...defineWire(service, 'removeTenant', call<Named & { readonly yes?: boolean }, TenantReport>()),
-    findAble,
+    findSupportingNodes: findAble,
   },
   search: defineWire(service, 'searchTenants', call<TenantQuery, NodeSearchResult>(idempotent)),
-  usage: { ...defineWire(service, 'tenantUsage', call<UsageRequest, UsageReport>(idempotent)), findAble },
-  quotas: { ...defineWire(service, 'tenantQuotas', call<TenantRequest, QuotaReport>(idempotent)), findAble },
-  audit: { ...defineWire(service, 'tenantAudit', call<AuditRequest, AuditReport>(idempotent)), findAble },
+  usage: {
+    ...defineWire(service, 'tenantUsage', call<UsageRequest, UsageReport>(idempotent)),
+    findSupportingNodes: findAble,
+  },
+  quotas: {
+    ...defineWire(service, 'tenantQuotas', call<TenantRequest, QuotaReport>(idempotent)),
+    findSupportingNodes: findAble,
+  },
+  audit: {
+    ...defineWire(service, 'tenantAudit', call<AuditRequest, AuditReport>(idempotent)),
+    findSupportingNodes: findAble,
+  },
   usageHere: defineWire(service, 'usageHere', call<UsageRequest, readonly UsageRow[]>(idempotent)),
   quotasHere: defineWire(service, 'quotasHere', call<Named, Readonly<Record<string, number>>>(idempotent)),
   auditHere: defineWire(

@@ -46,19 +46,19 @@ export function detectMissingReplication(host: FeatureHost): void {
    * Only peers that started before this epoch are checked for replication. An epoch is a number that grows with the
    * start time of a node. At first all peers are checked.
    */
-  let beforeEpoch = Infinity;
+  let startedBeforeEpoch = Infinity;
   const check = (): void => {
     if (refusal.isRefused) return;
-    if (hasPeerWithReplication(host, beforeEpoch)) {
+    if (hasPeerWithReplication(host, startedBeforeEpoch)) {
       refusal.isRefused = true;
       setMark(host, 'without-copies', true);
       if (refusal.listeners.size > 0) host.environment.logger.error(refusalText);
       refusal.listeners.tell(refusalText);
-    } else if (beforeEpoch === Infinity && links.links().some(({ peer }) => peer.role === 'peer')) {
+    } else if (startedBeforeEpoch === Infinity && links.links().some(({ peer }) => peer.role === 'peer')) {
       // This node has joined a cluster without replication. If a peer with replication starts later, the operator is
       // turning the option on node by node, and this node must keep serving. So from now on, check only the peers that
       // started before this node.
-      beforeEpoch = membership.self.epoch;
+      startedBeforeEpoch = membership.self.epoch;
       setMark(host, 'alone', false);
     }
   };
@@ -101,10 +101,11 @@ const registerChecksOnce = perNode('late join', (host) => {
   return addReadinessCheck(host.startup, () => (refusal.isRefused ? `option copies: ${remedy}` : undefined));
 });
 
-function hasPeerWithReplication({ clusterParts: { links } }: FeatureHost, beforeEpoch = Infinity): boolean {
+function hasPeerWithReplication({ clusterParts: { links } }: FeatureHost, startedBeforeEpoch = Infinity): boolean {
   return links
     .links()
     .some(
-      ({ peer }) => peer.role === 'peer' && peer.epoch < beforeEpoch && peer.capabilities.has(replicationCapability),
+      ({ peer }) =>
+        peer.role === 'peer' && peer.epoch < startedBeforeEpoch && peer.capabilities.has(replicationCapability),
     );
 }

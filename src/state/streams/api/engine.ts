@@ -6,7 +6,7 @@ export { checkAppendOptions } from '../append-options.js';
 export type { AppendQueue, StoreBatch } from '../append-queue.js';
 export { ConsumedEvent } from '../consumers/consumed-event.js';
 export { toSettings } from '../consumers/consumer-options.js';
-export { cleanedFileBytes } from '../definition.js';
+export { smallFileBytes } from '../definition.js';
 export type { HostedStream } from '../hosted-stream.js';
 export { type LogGeneration, singleGeneration } from '../generations/log-generations.js';
 export type { LocalStreams } from '../local-streams.js';

@@ -6,23 +6,23 @@ import type { StreamDefinition } from '../api.js';
 type RetentionSettings = Pick<StreamDefinition, 'retention' | 'whenFull' | 'partitions'>;
 
 /**
- * Describes the records that a change of a stream's definition would delete, so that the user can be warned. `what` is
+ * Describes the records that a change of a stream's definition would delete, so that the user can be warned. `noun` is
  * the word for the records in the descriptions, such as `messages`.
  *
  * The result also has the retention `limits` from before the change. The stream keeps applying those on disk for a
  * grace period, so that the change can be undone. Each partition does that by itself, so they are divided by the number
  * of partitions.
  */
-export function findRetentionLoss(before: RetentionSettings, after: RetentionSettings, what = 'records'): DataLoss {
+export function findRetentionLoss(before: RetentionSettings, after: RetentionSettings, noun = 'records'): DataLoss {
   // The descriptions are about the whole stream, so compare it as one partition.
-  const { texts } = limitsToLoss(toLimits(before, 1), toLimits(after, 1), {
-    ageMs: (limit) => `${what} older than ${durationToText(limit)}`,
-    bytes: (limit) => `all but the newest ${sizeToText(limit)} of ${what}`,
-    events: (limit) => `all but the newest ${limit} ${what}`,
-    eventsPerTopic: (limit) => `all but the newest ${limit} ${what} of each topic`,
-    acknowledged: () => `${what} that all consumers have acknowledged`,
+  const { texts: descriptions } = limitsToLoss(toLimits(before, 1), toLimits(after, 1), {
+    ageMs: (limit) => `${noun} older than ${durationToText(limit)}`,
+    bytes: (limit) => `all but the newest ${sizeToText(limit)} of ${noun}`,
+    events: (limit) => `all but the newest ${limit} ${noun}`,
+    eventsPerTopic: (limit) => `all but the newest ${limit} ${noun} of each topic`,
+    acknowledged: () => `${noun} that all consumers have acknowledged`,
   });
-  return { texts, limits: toLimits(before, before.partitions ?? 1) };
+  return { texts: descriptions, limits: toLimits(before, before.partitions ?? 1) };
 }
 
 /**

@@ -13,14 +13,14 @@ import { strictStreamsPath } from './strict-replicas.js';
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
 /**
- * Adds the streams of tenants to a search, including those whose nodes are offline. `what` is the label under which the
+ * Adds the streams of tenants to a search, including those whose nodes are offline. `itemType` is the label under which the
  * user sees their count. `tenantOf` returns the tenant of a stream, or `undefined` to skip it. Consumers and replicas
  * are removed with their stream.
  */
 export async function searchStreams(
   host: FeatureHost,
   search: TenantSearch,
-  what: string,
+  itemType: string,
   tenantOf: (stream: string) => string | undefined,
 ): Promise<void> {
   const streams = host.find(streamsRef)?.streams;
@@ -37,8 +37,10 @@ export async function searchStreams(
     const stillExists =
       streams.definitionOf(name) !== undefined ||
       (await host.api(registry).get(`${strictStreamsPath}/${name}`)) !== undefined;
-    // Every node reports the stream, and `shared` makes it count once. Sizes are summed, so only the leader gives one.
-    if (stillExists) search.shared(what, tenantOf(name), () => removeStream(host, name), findLeaderBytes(host, name));
+    // Every node reports the stream, and `reportShared` makes it count once. Sizes are summed, so only the leader gives one.
+    if (stillExists) {
+      search.reportShared(itemType, tenantOf(name), () => removeStream(host, name), findLeaderBytes(host, name));
+    }
   }
 }
 

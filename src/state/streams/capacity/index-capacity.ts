@@ -51,13 +51,13 @@ export class IndexCapacity {
     this.#parts = parts;
   }
 
-  join(index: BudgetedIndex): void {
+  register(index: BudgetedIndex): void {
     const tenant = findTenant(index.stream);
     this.#owners.set(index, tenant === undefined ? index.stream : `tenant ${tenant}`);
   }
 
   unregister(index: BudgetedIndex): void {
-    if (this.#owners.delete(index)) this.count(-index.bytes);
+    if (this.#owners.delete(index)) this.addBytes(-index.bytes);
     this.#clearWarnings.get(index)?.();
     this.#clearWarnings.delete(index);
   }
@@ -66,7 +66,7 @@ export class IndexCapacity {
    * Records that an index has grown or shrunk. If it has grown, any index may have to evict entries before this
    * returns.
    */
-  count(bytes: number): void {
+  addBytes(bytes: number): void {
     this.#bytes += bytes;
     // After a shrink, lower the threshold, so that the next check still comes after one step of growth.
     if (bytes <= 0) this.#checkAtBytes = Math.min(this.#checkAtBytes, this.#bytes + this.#stepBytes);
@@ -75,7 +75,7 @@ export class IndexCapacity {
 
   /** Counts and warns that an index has evicted entries that were still needed. */
   reportEvictions(index: BudgetedIndex, evictedCount: number): void {
-    const { metrics, logger, concerns } = this.#parts;
+    const { metrics, logger, concerns: health } = this.#parts;
     const { stream, kind } = index;
     capacityMetrics.forgotten.in(metrics, { index: kind }).add(evictedCount);
     if (this.#clearWarnings.has(index)) return;
@@ -85,7 +85,7 @@ export class IndexCapacity {
       'Look for a publisher of too many topics, move streams to other nodes, or raise --max-old-space-size.';
     logger.warn('the heap is too small for the whole index of a stream', { stream, index: kind, effect, remedy });
     const subject = `the index ${name} of stream ${stream}`;
-    this.#clearWarnings.set(index, concerns.raise({ kind: 'at-risk', subject, message, remedy }));
+    this.#clearWarnings.set(index, health.raise({ kind: 'at-risk', subject, message, remedy }));
   }
 
   /** Evicts entries if the indexes exceed their share of the heap, or a smaller share while the heap is nearly full. */
@@ -95,8 +95,9 @@ export class IndexCapacity {
     this.#stepBytes = shareOfHeap('streamIndexStep', heap?.limitBytes ?? Infinity);
     if (heap !== undefined && this.#bytes > shareOfHeap('streamIndexesUnderPressure', heap.limitBytes)) {
       // `used` is the size of the indexes as a fraction of the heap that the rest of the process leaves free. `stored`
-      // and `left` are for the data of connected clients, and do not apply here.
-      const isHeapNearlyFull = findHeapShares(heap, { all: this.#bytes, stored: 0, left: 0 }).used >= nearlyFullShare;
+      // and `leftover` are for the data of connected clients, and do not apply here.
+      const isHeapNearlyFull =
+        findHeapShares(heap, { all: this.#bytes, stored: 0, leftover: 0 }).used >= nearlyFullShare;
       // Free more than was added, so that the indexes shrink when the rest of the process grows.
       if (isHeapNearlyFull || this.#bytes > shareOfHeap('streamIndexes', heap.limitBytes)) {
         this.#free(2 * this.#stepBytes);
@@ -112,13 +113,13 @@ export class IndexCapacity {
   #free(bytes: number): void {
     const bytesByOwner = new Map<string, number>();
     for (const [index, owner] of this.#owners) bytesByOwner.set(owner, (bytesByOwner.get(owner) ?? 0) + index.bytes);
-    const all = Array.from(this.#owners, ([user, owner]) => ({ user, sum: bytesByOwner.get(owner) ?? 0 }));
+    const all = Array.from(this.#owners, ([index, owner]) => ({ user: index, sum: bytesByOwner.get(owner) ?? 0 }));
     all.sort((left, right) => right.sum - left.sum || right.user.bytes - left.user.bytes);
     const targetBytes = this.#bytes - bytes;
-    for (const { user } of all) {
+    for (const { user: index } of all) {
       if (this.#bytes <= targetBytes) return;
       // Evict at most half of an index, because its newest entries are the most useful ones.
-      user.evict(Math.min(this.#bytes - targetBytes, user.bytes / 2));
+      index.evict(Math.min(this.#bytes - targetBytes, index.bytes / 2));
     }
   }
 }

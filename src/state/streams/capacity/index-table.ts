@@ -61,7 +61,7 @@ export class IndexTable<Value> implements BudgetedIndex {
     this.kind = rules.kind;
     this.#rules = rules;
     this.#capacity = capacity;
-    capacity?.join(this);
+    capacity?.register(this);
   }
 
   get bytes(): number {
@@ -96,7 +96,7 @@ export class IndexTable<Value> implements BudgetedIndex {
   /** Records that the entries have grown by `bytes`, or shrunk if it is negative. Growth may evict entries. */
   count(bytes: number): void {
     this.#bytes += bytes;
-    this.#capacity?.count(bytes);
+    this.#capacity?.addBytes(bytes);
     if (bytes > 0 && (this.#bytes > this.#bytesMax || this.#entries.size > entriesMax)) this.evict(evictionStepBytes);
   }
 

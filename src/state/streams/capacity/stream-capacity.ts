@@ -65,7 +65,7 @@ export class StreamCapacity {
     const addedBytes = Math.max(0, estimateBytes(definition, true) - (this.#bytesByStream.get(name) ?? 0));
     if (
       addedBytes > 0 &&
-      findHeapShares(heap, { all: this.#bytes + addedBytes, stored: 0, left: 0 }).used >= nearlyFullShare
+      findHeapShares(heap, { all: this.#bytes + addedBytes, stored: 0, leftover: 0 }).used >= nearlyFullShare
     ) {
       const remedy = 'remove other streams, define it on another node, or raise --max-old-space-size';
       const message = `the heap of node ${this.#parts.self} is too full for stream ${name}: ${remedy}`;

@@ -218,15 +218,15 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Adds a member, whose program has the options `memberSettings`. `sink` receives its events. `takesTurns` is true if the
+   * Adds a member, whose program has the options `memberSettings`. `sink` receives its events. `supportsExclusiveTurns` is true if the
    * member supports *exclusive turns*, in which an event that is suspected of causing a crash runs while nothing else
    * runs in its process. Earlier releases do not.
    */
-  join(sink: MemberSink, memberSettings: ConsumerSettings, takesTurns: boolean): MemberPort {
+  join(sink: MemberSink, memberSettings: ConsumerSettings, supportsExclusiveTurns: boolean): MemberPort {
     const removeOptions = this.#options.add(memberSettings);
     const id = (this.#lastMemberId += 1);
     this.#members.set(id, { sink, records: [], attempts: [] });
-    if (takesTurns) this.#machine.expectTurns(id);
+    if (supportsExclusiveTurns) this.#machine.expectTurns(id);
     return {
       request: (count) => {
         this.#machine.addCredit(id, count);
@@ -425,9 +425,9 @@ export class ConsumerCoordinator {
   }
 
   #raiseWarning(problem: string, error: ClusterError): () => void {
-    const { concerns, logger, stream } = this.#parts;
+    const { concerns: health, logger, stream } = this.#parts;
     logger.warn(`a consumer ${problem}; it is retried`, { stream, consumer: this.name, error });
-    return concerns.raise({
+    return health.raise({
       kind: 'stopped',
       subject: consumerSubject(stream, this.name),
       message: `The consumer ${problem}: ${error.message}`,

@@ -141,8 +141,8 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     const timing = this.#latency?.begin(this.#clock);
     try {
       // Measure the value before the handler can mutate it. A `Uint8Array` is stored outside the heap.
-      const isLight = valueBytes < measuredBytesMin || event.value instanceof Uint8Array;
-      const heapBytes = isLight ? 0 : toHeapBytes(event.value);
+      const skipsMeasuring = valueBytes < measuredBytesMin || event.value instanceof Uint8Array;
+      const heapBytes = skipsMeasuring ? 0 : toHeapBytes(event.value);
       const consumed = new ConsumedEvent(event, attempt, this.#session);
       // Do not let the handler inherit the current async context. That belongs to whatever happened to trigger this
       // delivery, such as an append or the end of another handler.
@@ -255,15 +255,15 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
     this.#currentBatch.count += 1;
   }
 
-  async #awaitBatch(group: SettlementBatch): Promise<void> {
+  async #awaitBatch(batch: SettlementBatch): Promise<void> {
     try {
-      await group.stored;
+      await batch.stored;
     } catch (error) {
-      this.#logger.info('events were not acknowledged and come again', { ...this.#labels, count: group.count, error });
+      this.#logger.info('events were not acknowledged and come again', { ...this.#labels, count: batch.count, error });
     }
-    this.#unsettledCount -= group.count;
+    this.#unsettledCount -= batch.count;
     this.#runningConsumers?.onProgress?.();
-    if (this.#stopped === undefined) this.#session.request(group.count);
+    if (this.#stopped === undefined) this.#session.request(batch.count);
     else if (this.openCount === 0) this.#onIdle?.();
   }
 }

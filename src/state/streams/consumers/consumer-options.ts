@@ -49,7 +49,7 @@ export interface StoredSettings extends ConsumerSettings {
 /** Validates the options of a program without adding defaults. Throws `invalid-options` or `invalid-topic`. */
 export function toSettings(options: ConsumerOptions): ConsumerSettings {
   const { from, topics, retry, ...otherOptions } = read(consumerFields, options, {
-    of: 'a consumer',
+    ownerName: 'a consumer',
     withoutDefaults: true,
   });
   if (

@@ -50,11 +50,15 @@ export function planAddedTopics(
 ): TopicProgress | undefined {
   const added = findAddedTopics(stored, requested);
   if (added.length === 0) return undefined;
-  const list = [...(stored.earlier ?? []), { patterns: stored.patterns ?? allTopics, ...state }];
+  const progressEntries = [...(stored.earlier ?? []), { patterns: stored.patterns ?? allTopics, ...state }];
   const overlappingPatterns = listPastTopics(stored).filter((old) =>
     added.some((one) => patternsOverlap(topicToSegments(old), topicToSegments(one))),
   );
-  return { patterns: added, position: Math.min(start, findResumeSequence(list, overlappingPatterns)), open: [] };
+  return {
+    patterns: added,
+    position: Math.min(start, findResumeSequence(progressEntries, overlappingPatterns)),
+    open: [],
+  };
 }
 
 /** Returns the patterns of `requested` that the consumer has never had. */

@@ -105,7 +105,7 @@ export class MemberSession implements LocalMember {
     this.#parts = parts;
     this.#user = user;
     this.#reader = new EventReader(parts.decoder);
-    parts.turns.members.add(this);
+    parts.exclusiveTurns.members.add(this);
     void this.#join();
   }
 
@@ -136,7 +136,7 @@ export class MemberSession implements LocalMember {
 
   /** Decodes queued events and passes them to the user, as long as it has capacity. */
   resume(): void {
-    const { readingCapacity, turns } = this.#parts;
+    const { readingCapacity, exclusiveTurns: turns } = this.#parts;
     for (let [first] = this.#queue; first !== undefined; [first] = this.#queue) {
       if (this.#isDecoding || this.#user.isFull === true) return;
       if (first.turn === 'needed') turns.request(this);
@@ -157,7 +157,7 @@ export class MemberSession implements LocalMember {
     this.#clearWarning?.();
     if (this.#isStopped) return;
     this.#isStopped = true;
-    this.#parts.turns.members.delete(this);
+    this.#parts.exclusiveTurns.members.delete(this);
     this.#dropEvents();
     this.#cancelRejoin();
     this.#port?.leave(isSettled);
@@ -183,7 +183,7 @@ export class MemberSession implements LocalMember {
     if (this.#unsettledCount === 0) return;
     // `working` only extends a deadline, and leaves the event unsettled.
     for (const { kind } of settlements) if (kind !== 'working' && this.#unsettledCount > 0) this.#unsettledCount -= 1;
-    if (this.#unsettledCount === 0) this.#parts.turns.onIdle(this);
+    if (this.#unsettledCount === 0) this.#parts.exclusiveTurns.onIdle(this);
   }
 
   /** Has the leader store the attempt first, so that it counts even if the event crashes this process again. */
@@ -225,7 +225,7 @@ export class MemberSession implements LocalMember {
     this.#unsettledCount = 0;
     this.#cancelRenewal?.();
     this.#cancelRenewal = undefined;
-    this.#parts.turns.release(this);
+    this.#parts.exclusiveTurns.release(this);
   }
 
   async #join(): Promise<void> {
@@ -271,7 +271,7 @@ export class MemberSession implements LocalMember {
     this.#dropEvents();
     if (finalCodes.has(error.code) && !mayBeTemporary) {
       this.#isStopped = true;
-      this.#parts.turns.members.delete(this);
+      this.#parts.exclusiveTurns.members.delete(this);
       this.#raiseWarning(
         `The program gets no more events: ${error.message}`,
         'Correct the cause, and start the program again.',
@@ -325,7 +325,7 @@ export class MemberSession implements LocalMember {
     const isCurrent = (): boolean => this.#queue[0] === deliveries;
     this.#isDecoding = true;
     try {
-      await capacity.decodeLarge(this.#reader.prepare(chunk, isCurrent));
+      await capacity.decodeLarge(this.#reader.decodeLargeRecord(chunk, isCurrent));
       if (isCurrent()) this.#emitChunk(chunk, deliveries.attempts);
     } catch (error) {
       if (isCurrent()) this.#disconnect(ClusterError.from(error, 'internal'));

@@ -43,7 +43,7 @@ export interface EventNote extends OpenEvent {
   /** How often a member was lost while it had the event, since a handler last reported a result for it. */
   readonly crashes: number;
   /** The remaining delay before the next delivery. */
-  readonly restMs: number;
+  readonly remainingDelayMs: number;
 }
 
 /** What a leader knows when it opens a consumer: the time, the stored notes, and the end of the stream. */
@@ -90,7 +90,7 @@ export class ConsumerMachine {
    * The next event, while it waits for a suitable member, such as an idle one for an event that must be isolated. No
    * other event overtakes it, or the members would never become idle.
    */
-  #blocked: WorkItem | undefined;
+  #waitingForMember: WorkItem | undefined;
   /** Members that have an isolated event. */
   readonly #isolated = new Set<number>();
   /** Members that can run an event while nothing else runs in their process. */
@@ -118,11 +118,11 @@ export class ConsumerMachine {
   #readyMembers: number[] = [];
   #readPosition: number;
 
-  constructor(rules: ConsumerRules, position: number, past: OpeningState = { now: 0, notes: [], end: 0 }) {
+  constructor(rules: ConsumerRules, position: number, opening: OpeningState = { now: 0, notes: [], end: 0 }) {
     this.#rules = rules;
-    this.#pendingNotes = new Map(past.notes.map((note) => [note.sequence, note]));
-    this.#openedAtMs = past.now;
-    this.#endAtOpening = past.end;
+    this.#pendingNotes = new Map(opening.notes.map((note) => [note.sequence, note]));
+    this.#openedAtMs = opening.now;
+    this.#endAtOpening = opening.end;
     this.#storeFirstBudget = rules.inFlightMax * openFactor;
     this.#readPosition = position;
     this.#queue = new BoundedQueue(rules.inFlightMax * openFactor);
@@ -187,7 +187,7 @@ export class ConsumerMachine {
   notes(now: number, isOrderlyStop: boolean): readonly EventNote[] {
     const notes: EventNote[] = [];
     for (const note of this.#pendingNotes.values()) {
-      notes.push({ ...note, restMs: Math.max(0, this.#openedAtMs + note.restMs - now) });
+      notes.push({ ...note, remainingDelayMs: Math.max(0, this.#openedAtMs + note.remainingDelayMs - now) });
     }
     if (!this.#mayHaveNotes) return notes;
     this.#mayHaveNotes = false;
@@ -196,7 +196,12 @@ export class ConsumerMachine {
       const remainingDelayMs = item.state === 'resting' ? Math.max(0, item.dueMs - now) : 0;
       const needsNote = crashes > 0 || remainingDelayMs > 0;
       if (needsNote) {
-        notes.push({ sequence: item.sequence, attempt: this.#storedAttempt(item), crashes, restMs: remainingDelayMs });
+        notes.push({
+          sequence: item.sequence,
+          attempt: this.#storedAttempt(item),
+          crashes,
+          remainingDelayMs: remainingDelayMs,
+        });
       }
       if (needsNote || item.isStoredFirst) this.#mayHaveNotes = true;
     }
@@ -224,7 +229,7 @@ export class ConsumerMachine {
     const remainingDelayMs = sequence < this.#endAtOpening ? this.#applyNote(item) : 0;
     if (previousOfKey !== undefined) {
       // Wait behind the previous event of the same key.
-      previousOfKey.follower = item;
+      previousOfKey.nextOfKey = item;
       item.state = 'behind';
     } else if (remainingDelayMs > 0) this.#scheduleRetry(item, this.#openedAtMs + remainingDelayMs);
     else enqueue(this.#queue, item);
@@ -271,7 +276,7 @@ export class ConsumerMachine {
    * Removes a member. Its events are redelivered to others. Their deliveries count as attempts, because one of them may
    * have crashed the member.
    */
-  leave(now: number, member: number, out: ConsumerEffects): void {
+  leave(now: number, member: number, effects: ConsumerEffects): void {
     this.#readyMembers = this.#readyMembers.filter((one) => one !== member);
     const items = this.listInFlight(member).flatMap((sequence) => this.#bySequence.get(sequence) ?? []);
     const takesTurns = this.#turnMembers.delete(member);
@@ -287,7 +292,7 @@ export class ConsumerMachine {
       this.#mayHaveNotes = true;
       // An event that was not isolated may be innocent, so it keeps at least one attempt.
       if (!wasIsolated) item.attempt = Math.min(item.attempt, this.#rules.attemptsMax - 1);
-      this.#redeliver(now, item, { delayMs: 0, reason: 'its consumer left' }, out);
+      this.#redeliver(now, item, { delayMs: 0, reason: 'its consumer left' }, effects);
     }
     this.#credits.delete(member);
   }
@@ -296,19 +301,19 @@ export class ConsumerMachine {
    * Delivers as many events as the members can take. The driver calls it last in each turn of the event loop. If it
    * returns true, the driver MUST store the state before it sends these events.
    */
-  deliver(now: number, out: ConsumerEffects): boolean {
+  deliver(now: number, effects: ConsumerEffects): boolean {
     let isStoredFirst = false;
     while (this.#readyMembers.length > 0 && this.#inFlight.size < this.#rules.inFlightMax) {
       const item = this.#takeQueued();
       if (item === undefined) break;
       if (item.attempt >= this.#rules.attemptsMax) {
         // A restart interrupted the write of this event to the dead-letter stream.
-        this.#deadLetter(item, 'it failed too often', out);
+        this.#deadLetter(item, 'it failed too often', effects);
         continue;
       }
       const member = this.#takeMember(item);
       if (member === undefined) {
-        this.#blocked = item;
+        this.#waitingForMember = item;
         break;
       }
       isStoredFirst ||= item.isStoredFirst;
@@ -323,37 +328,37 @@ export class ConsumerMachine {
       item.dueMs = now + this.#rules.ackWaitMs;
       this.#countDelivery(item);
       this.#inFlight.append(item);
-      out.deliver(member, item.sequence, item.attempt);
+      effects.deliver(member, item.sequence, item.attempt);
     }
     return isStoredFirst;
   }
 
   /** Finishes an event, whichever delivery is acknowledged. Returns false if it was already finished. */
-  done(sequence: number, out: ConsumerEffects): boolean {
+  done(sequence: number, effects: ConsumerEffects): boolean {
     const item = this.#bySequence.get(sequence);
     if (item === undefined) return false;
-    this.#finish(item, out);
+    this.#finish(item, effects);
     return true;
   }
 
   /** Finishes all events up to and including `sequence`, also those that were not read yet. */
-  doneUpTo(sequence: number, out: ConsumerEffects): void {
+  doneUpTo(sequence: number, effects: ConsumerEffects): void {
     for (
       let item = this.#openEvents.first;
       item !== undefined && item.sequence <= sequence;
       item = this.#openEvents.first
     ) {
-      this.#finish(item, out);
+      this.#finish(item, effects);
     }
     this.skipTo(sequence + 1);
   }
 
   /** Schedules a redelivery after `delayMs`, or after the default backoff. */
-  later(now: number, sequence: number, delayMs: number | undefined, out: ConsumerEffects): void {
+  later(now: number, sequence: number, delayMs: number | undefined, effects: ConsumerEffects): void {
     const item = this.#bySequence.get(sequence);
     if (item?.state !== 'flying') return;
     item.crashes = 0;
-    this.#redeliver(now, item, { delayMs, reason: 'its handler failed' }, out);
+    this.#redeliver(now, item, { delayMs, reason: 'its handler failed' }, effects);
   }
 
   /**
@@ -371,9 +376,9 @@ export class ConsumerMachine {
   }
 
   /** Sends an event to the dead-letter stream without further attempts. */
-  never(sequence: number, reason: string, out: ConsumerEffects): void {
+  never(sequence: number, reason: string, effects: ConsumerEffects): void {
     const item = this.#bySequence.get(sequence);
-    if (item !== undefined && item.state !== 'burying') this.#deadLetter(item, reason, out);
+    if (item !== undefined && item.state !== 'burying') this.#deadLetter(item, reason, effects);
   }
 
   /** Restarts the `ackWaitMs` deadline of an event. */
@@ -386,13 +391,13 @@ export class ConsumerMachine {
   }
 
   /** Handles expired acknowledgement deadlines and retry delays. */
-  tick(now: number, out: ConsumerEffects): void {
+  tick(now: number, effects: ConsumerEffects): void {
     for (let item = this.#inFlight.first; item !== undefined && item.dueMs <= now; item = this.#inFlight.first) {
       // The deadline has passed and the member is still there, so its isolated event did not crash it, and is no longer
       // a suspect. Keeping it isolated could stall a program that acknowledges only after it has collected several
       // events.
       if (this.#isolated.has(item.member)) item.crashes = 0;
-      this.#redeliver(now, item, { delayMs: undefined, reason: 'it was not acknowledged in time' }, out);
+      this.#redeliver(now, item, { delayMs: undefined, reason: 'it was not acknowledged in time' }, effects);
     }
     for (let item = this.#retryHeap.take(now); item !== undefined; item = this.#retryHeap.take(now)) {
       this.#queueAgain(item);
@@ -431,7 +436,7 @@ export class ConsumerMachine {
     item.isStoredFirst = (this.#storeFirstBudget -= 1) >= 0;
     item.crashes = note?.crashes ?? 0;
     if (item.isStoredFirst || note !== undefined) this.#mayHaveNotes = true;
-    return note?.restMs ?? 0;
+    return note?.remainingDelayMs ?? 0;
   }
 
   /** Removes the next member that is eligible for this event from `#readyMembers`, and returns it. */
@@ -459,8 +464,8 @@ export class ConsumerMachine {
 
   #takeQueued(): WorkItem | undefined {
     for (;;) {
-      const item = this.#blocked ?? this.#redeliveries.shift() ?? this.#queue.shift();
-      this.#blocked = undefined;
+      const item = this.#waitingForMember ?? this.#redeliveries.shift() ?? this.#queue.shift();
+      this.#waitingForMember = undefined;
       // Skip events that were acknowledged while they were queued.
       if (item === undefined || item.state === 'queued') return item;
     }
@@ -470,10 +475,10 @@ export class ConsumerMachine {
     now: number,
     item: WorkItem,
     why: { readonly delayMs: number | undefined; readonly reason: string },
-    out: ConsumerEffects,
+    effects: ConsumerEffects,
   ): void {
     if (item.attempt >= this.#rules.attemptsMax) {
-      this.#deadLetter(item, why.reason, out);
+      this.#deadLetter(item, why.reason, effects);
       return;
     }
     this.#endFlight(item);
@@ -495,28 +500,28 @@ export class ConsumerMachine {
     enqueue(this.#redeliveries, item);
   }
 
-  #deadLetter(item: WorkItem, reason: string, out: ConsumerEffects): void {
+  #deadLetter(item: WorkItem, reason: string, effects: ConsumerEffects): void {
     if (item.state === 'flying') this.#endFlight(item);
     item.state = 'burying';
     this.deadLettered += 1;
-    out.deadLetter(item.sequence, item.attempt, reason, item.crashes > 0);
+    effects.deadLetter(item.sequence, item.attempt, reason, item.crashes > 0);
   }
 
-  #finish(item: WorkItem, out: ConsumerEffects): void {
+  #finish(item: WorkItem, effects: ConsumerEffects): void {
     if (item.state === 'flying') this.#endFlight(item);
     // If the event was itself waiting behind another one, its successor takes its place and keeps waiting.
     const wasBehind = item.state === 'behind';
     item.state = 'finished';
     this.#openEvents.remove(item);
     this.#bySequence.delete(item.sequence);
-    const { follower } = item;
+    const { nextOfKey } = item;
     if (wasBehind) this.#unlinkFromKey(item);
-    else if (follower !== undefined) {
-      follower.state = 'queued';
-      enqueue(this.#queue, follower);
+    else if (nextOfKey !== undefined) {
+      nextOfKey.state = 'queued';
+      enqueue(this.#queue, nextOfKey);
     }
     if (this.#lastOfKey.get(item.key) === item) this.#lastOfKey.delete(item.key);
-    out.forget(item.sequence);
+    effects.forget(item.sequence);
   }
 
   /**
@@ -524,9 +529,9 @@ export class ConsumerMachine {
    */
   #unlinkFromKey(item: WorkItem): void {
     for (const other of this.#bySequence.values()) {
-      if (other.follower !== item) continue;
-      other.follower = item.follower;
-      if (item.follower === undefined) this.#lastOfKey.set(item.key, other);
+      if (other.nextOfKey !== item) continue;
+      other.nextOfKey = item.nextOfKey;
+      if (item.nextOfKey === undefined) this.#lastOfKey.set(item.key, other);
       return;
     }
   }

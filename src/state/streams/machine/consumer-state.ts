@@ -52,7 +52,7 @@ export function notesToBytes(notes: readonly EventNote[], wallMs: number): Uint8
   const writer = new ByteWriter(16 + notes.length * 8);
   writer.u8(stateVersion);
   writer.varint(Math.max(0, Math.floor(wallMs)));
-  for (const { sequence, attempt, crashes, restMs } of notes) {
+  for (const { sequence, attempt, crashes, remainingDelayMs: restMs } of notes) {
     for (const value of [sequence, attempt, crashes, Math.ceil(restMs)]) writer.varint(value);
   }
   return writer.view();
@@ -73,7 +73,7 @@ export function bytesToNotes(bytes: Uint8Array, open: readonly OpenEvent[], wall
   while (reader.ok && reader.remaining > 0) {
     const [sequence, attempt, crashes] = [reader.varint(), reader.varint(), reader.varint()];
     const restMs = Math.max(0, reader.varint() - elapsedMs);
-    if (attempts.get(sequence) === attempt) notes.push({ sequence, attempt, crashes, restMs });
+    if (attempts.get(sequence) === attempt) notes.push({ sequence, attempt, crashes, remainingDelayMs: restMs });
   }
   return reader.ok ? notes : [];
 }

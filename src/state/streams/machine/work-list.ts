@@ -38,7 +38,7 @@ export interface WorkItem {
   /** The deadline of the state `flying` or `resting`. */
   dueMs: number;
   /** The next event of the same key. */
-  follower: WorkItem | undefined;
+  nextOfKey: WorkItem | undefined;
   next: WorkItem | undefined;
   previous: WorkItem | undefined;
   nextFlying: WorkItem | undefined;
@@ -58,7 +58,7 @@ export function createWorkItem(sequence: number, key: string): WorkItem {
     state: 'queued',
     member: -1,
     dueMs: 0,
-    follower: undefined,
+    nextOfKey: undefined,
     next: undefined,
     previous: undefined,
     nextFlying: undefined,

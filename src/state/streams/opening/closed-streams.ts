@@ -39,7 +39,7 @@ const deletionWaitMs = 5000 + retryMs;
  */
 export class ClosedStreams {
   /** The removed streams that the registry may still list as receivers of device reports. */
-  readonly listed: ListedRemovals;
+  readonly listedRemovals: ListedRemovals;
   readonly #parts: ClosedStreamsParts;
   readonly #retries = new Map<string, PendingRetry>();
   /** Tombstones of removed unreplicated streams that may still have files. The value is the id of the log. */
@@ -51,7 +51,7 @@ export class ClosedStreams {
 
   constructor(parts: ClosedStreamsParts) {
     this.#parts = parts;
-    this.listed = new ListedRemovals(parts);
+    this.listedRemovals = new ListedRemovals(parts);
     this.#removals = parts.store.table('stream removals');
   }
 
@@ -111,7 +111,7 @@ export class ClosedStreams {
    * Awaits `firstAttempt`. If it fails, this rejects with its error, raises a warning, and calls `retry` in the
    * background until that succeeds.
    */
-  async finish(
+  async retryOnFailure(
     name: string,
     goal: Operation,
     firstAttempt: Promise<unknown>,
@@ -137,7 +137,7 @@ export class ClosedStreams {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.listed.stop();
+    this.listedRemovals.stop();
     for (const name of this.#retries.keys()) this.#endRetry(name);
     await Promise.all(this.#firstAttempts.values());
   }
@@ -156,7 +156,7 @@ export class ClosedStreams {
     // Store the tombstone before deleting the files, but ignore failures: a full disk has space only once the files are
     // gone.
     await Promise.allSettled([closing, store.stored()]);
-    await this.finish(name, 'deleted', deleteFiles(), retry);
+    await this.retryOnFailure(name, 'deleted', deleteFiles(), retry);
     await deleteRows().catch((error: unknown) => this.#scheduleRetry(name, 'deleted', error, retry));
   }
 
@@ -181,13 +181,13 @@ export class ClosedStreams {
 
   #scheduleRetry(name: string, goal: Operation, error: unknown, retry: () => Promise<unknown>): void {
     if (this.#isStopped) return;
-    const { clock, concerns, logger } = this.#parts;
+    const { clock, concerns: health, logger } = this.#parts;
     const previousRetry = this.#retries.get(name);
     previousRetry?.cancel();
     if (previousRetry?.goal !== goal) {
       logger.error(`a stream cannot be ${goal}, and is retried`, { stream: name, error });
     }
-    const clear = concerns.raise({
+    const clear = health.raise({
       kind: 'stopped',
       subject: `stream ${name}`,
       message: `The stream cannot be ${goal}: ${ClusterError.from(error, 'internal').message}`,

@@ -38,7 +38,7 @@ export async function openStream(
     return stream;
   } catch (error) {
     stream?.retire(ClusterError.from(error, 'internal'));
-    leader.release();
+    leader.releaseIndexes();
     // Ignore a failure to close, so that the caller gets the original error.
     await Promise.allSettled([leader.log.close()]);
     throw error;

@@ -44,8 +44,9 @@ export class PartitionedConsumer implements StreamConsumer {
       { length: concurrencyMax < partitions.length ? concurrencyMax : 0 },
       createSerializer,
     );
-    let hasEnded = false;
-    const notifyOnce = (error: ClusterError): unknown => (hasEnded ? undefined : ((hasEnded = true), onError?.(error)));
+    let hasReportedError = false;
+    const reportFirstError = (error: ClusterError): unknown =>
+      hasReportedError ? undefined : ((hasReportedError = true), onError?.(error));
     const stops = partitions.map((consumer, partition) => {
       // `undefined` if there are no serializers, because every partition has its own share of the concurrency.
       const serialize = serializers[partition % serializers.length];
@@ -53,15 +54,15 @@ export class PartitionedConsumer implements StreamConsumer {
         Object.assign(event, { partition });
         if (serialize === undefined) return handle(event);
         // The event may wait behind those of other partitions, and must not time out and be redelivered meanwhile.
-        const release = this.#keepReserved(event);
+        const stopExtending = this.#extendAckDeadline(event);
         return serialize(async () => {
-          void release(true);
+          void stopExtending(true);
           await handle(event);
         });
       };
       // Adding the index spreads the remainder of the division, so that the shares add up to `concurrencyMax`.
       const partitionConcurrency = Math.max(1, Math.floor((concurrencyMax + partition) / partitions.length));
-      return consumer.handle(run, { ...options, concurrencyMax: partitionConcurrency, onError: notifyOnce });
+      return consumer.handle(run, { ...options, concurrencyMax: partitionConcurrency, onError: reportFirstError });
     });
     return async () => void (await Promise.all(stops.map((stop) => stop())));
   }
@@ -76,7 +77,7 @@ export class PartitionedConsumer implements StreamConsumer {
       };
       return { next, return: async () => (await events.return?.()) ?? { done: true, value: undefined } };
     });
-    return new MergedIterator(sources, { hold: (event) => this.#keepReserved(event) });
+    return new MergedIterator(sources, { hold: (event) => this.#extendAckDeadline(event) });
   }
 
   acknowledge(): Promise<void> {
@@ -115,7 +116,7 @@ export class PartitionedConsumer implements StreamConsumer {
    * The returned function ends the extensions. Pass it true when the program takes the event, or false to hand the
    * event back to the stream for redelivery.
    */
-  #keepReserved(event: HandledEvent): (isTaken: boolean) => Promise<void> | undefined {
+  #extendAckDeadline(event: HandledEvent): (isTaken: boolean) => Promise<void> | undefined {
     const { clock, ackWaitMs, partitions } = this.#parts;
     return ConsumedEvent.hold(event, clock, Math.min(ackWaitMs / 3, 1000), ackWaitMs * partitions.length);
   }

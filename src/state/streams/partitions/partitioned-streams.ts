@@ -19,11 +19,11 @@ export interface PartitionParts extends Pick<
   /** The streams that this node leads. `undefined` on a node without a data directory. */
   readonly local: LocalStreams | undefined;
   /** Returns a member whose release does not support partitions. */
-  readonly findEarlierMember?: () => string | undefined;
+  readonly findOutdatedMember?: () => string | undefined;
 }
 
 /** The node's operations on one ordinary stream. */
-export interface SingleStreams {
+export interface OrdinaryStreams {
   /** Creates the stream, unless a node already has it. */
   create(name: string, definition: StoredDefinition): Promise<void>;
   change(name: string, definition: StoredDefinition): Promise<void>;
@@ -48,16 +48,16 @@ const repairIntervalMs = 10_000;
  */
 export class PartitionedStreams {
   readonly #parts: PartitionParts;
-  readonly #singleStreams: SingleStreams;
+  readonly #ordinaryStreams: OrdinaryStreams;
   /** For each stream whose repair has failed, the function that clears its warning. */
   readonly #warnings = new Map<string, () => void>();
   /** `undefined` before `start` and after `stop`, when no repair may run. */
   #unlisten: Unlisten | undefined;
   #cancelTimer: CancelTimer | undefined;
 
-  constructor(parts: PartitionParts, single: SingleStreams) {
+  constructor(parts: PartitionParts, ordinaryStreams: OrdinaryStreams) {
     this.#parts = parts;
-    this.#singleStreams = single;
+    this.#ordinaryStreams = ordinaryStreams;
   }
 
   /** Starts the periodic repair. Call it only on a node with a data directory. */
@@ -76,7 +76,7 @@ export class PartitionedStreams {
   findObstacle(): string | undefined {
     if (this.#parts.edge !== undefined) return 'an edge sends only streams without partitions to its hub';
     // A node of an earlier release does not know partitions, and would write each device report to all of them.
-    const olderNode = this.#parts.findEarlierMember?.();
+    const olderNode = this.#parts.findOutdatedMember?.();
     return olderNode === undefined ? undefined : `node ${olderNode} has an earlier release: update it`;
   }
 
@@ -150,7 +150,7 @@ export class PartitionedStreams {
       );
     }
     const { keyLevels, keyAfter } = definition;
-    await this.#singleStreams.create(
+    await this.#ordinaryStreams.create(
       ...toPartition(definition, { group, index: 0, count, ...withoutUndefined({ keyLevels, keyAfter }) }),
     );
   }
@@ -160,19 +160,19 @@ export class PartitionedStreams {
     const [first] = this.find(group);
     if (first === undefined) return;
     const missing = this.split(group, first.place.definition).filter(([name]) => !this.#parts.directory.find(name));
-    await finishAll(missing.map((partition) => this.#singleStreams.create(...partition)));
+    await awaitAllOrThrow(missing.map((partition) => this.#ordinaryStreams.create(...partition)));
   }
 
   /** Drops from the directory those partitions that were removed while this node was offline. */
   async forgetRemoved(group: string): Promise<void> {
-    await Promise.all(this.find(group).map(({ name }) => this.#singleStreams.forgetRemoved(name)));
+    await Promise.all(this.find(group).map(({ name }) => this.#ordinaryStreams.forgetRemoved(name)));
   }
 
   async remove(group: string): Promise<void> {
     // Before starting a removal, make sure that no other node has a partition that this node does not know. That
     // partition would survive, and its leader's repair would then recreate all the others.
     const missing = this.isBeingRemoved(group) ? [] : this.findMissing(group);
-    await finishAll(missing.map((one) => this.#singleStreams.checkKnown(one)));
+    await awaitAllOrThrow(missing.map((one) => this.#ordinaryStreams.checkKnown(one)));
     const partitions = this.find(group);
     const marked = partitions.find(hasRemovalMark) ?? partitions.find(({ place }) => place.present);
     // The node of the marked partition may go offline during the removal, and resume it much later, when a new stream
@@ -181,13 +181,13 @@ export class PartitionedStreams {
     const removedMs = marked?.partition.removedMs ?? Math.max(...partitions.map(({ place }) => place.createdMs));
     if (marked !== undefined && !hasRemovalMark(marked)) await this.#markAsRemoved(marked, removedMs);
     const others = partitions.filter((one) => one !== marked && one.place.createdMs <= removedMs);
-    await finishAll(others.map(({ name }) => this.#removeOne(name)));
+    await awaitAllOrThrow(others.map(({ name }) => this.#removeOne(name)));
     if (marked !== undefined) await this.#removeOne(marked.name);
   }
 
   async #markAsRemoved({ name, partition, place }: PlacedPartition, removedMs: number): Promise<void> {
     try {
-      await this.#singleStreams.change(name, { ...place.definition, partition: { ...partition, removedMs } });
+      await this.#ordinaryStreams.change(name, { ...place.definition, partition: { ...partition, removedMs } });
     } catch (error) {
       // Continue without the mark on a disk error, because a removal is the way to free a full disk.
       if (!isDiskError(error) && readField(error, 'code') !== 'not-found') throw error;
@@ -196,7 +196,7 @@ export class PartitionedStreams {
 
   async #removeOne(name: string): Promise<void> {
     try {
-      await this.#singleStreams.remove(name);
+      await this.#ordinaryStreams.remove(name);
     } catch (error) {
       // Another node may be removing the stream concurrently.
       if (readField(error, 'code') !== 'not-found') throw error;
@@ -204,20 +204,20 @@ export class PartitionedStreams {
   }
 
   /** Takes the streams in `names` that are partitions led by this node, and returns the names of their groups. */
-  #findGroups(names: readonly string[]): readonly string[] {
+  #findLocallyLedGroups(names: readonly string[]): readonly string[] {
     return names.flatMap((name) => partitionOf(this.#parts.local?.definitionOf(name) ?? {})?.group ?? []);
   }
 
   /** Schedules a repair. The timer runs only while this node leads a partition. */
   #scheduleRepair(names: readonly string[]): void {
     const { clock } = this.#parts;
-    if (this.#unlisten === undefined || this.#findGroups(names).length === 0) return;
+    if (this.#unlisten === undefined || this.#findLocallyLedGroups(names).length === 0) return;
     this.#cancelTimer ??= clock.setTimer(after(clock.now(), repairIntervalMs), () => void this.#repairAll());
   }
 
   async #repairAll(): Promise<void> {
     const { local, concerns } = this.#parts;
-    for (const group of new Set([...this.#findGroups(local?.names() ?? []), ...this.#warnings.keys()])) {
+    for (const group of new Set([...this.#findLocallyLedGroups(local?.names() ?? []), ...this.#warnings.keys()])) {
       try {
         await this.#repair(group);
         this.#warnings.get(group)?.();
@@ -273,6 +273,6 @@ function toPartition(
 }
 
 /** Like `Promise.all`, but rejects only after all promises have settled. */
-async function finishAll(all: readonly Promise<unknown>[]): Promise<void> {
+async function awaitAllOrThrow(all: readonly Promise<unknown>[]): Promise<void> {
   for (const result of await Promise.allSettled(all)) if (result.status === 'rejected') throw result.reason;
 }

@@ -23,8 +23,8 @@ export class EventReader {
   readonly #ifUndecodable: 'throw' | 'gap';
   readonly #heads: Pick<RecordHeadReader, 'read'>;
   readonly #cursor = new RecordCursor();
-  /** The value that `prepare` has decoded ahead. */
-  #prepared: { readonly sequence: number; readonly value: unknown } | undefined;
+  /** The value that `decodeLargeRecord` has decoded ahead. */
+  #largeValue: { readonly sequence: number; readonly value: unknown } | undefined;
 
   /**
    * `ifUndecodable` says whether a value that cannot be decoded throws or becomes a gap. If `readsHeads` is false, the
@@ -48,7 +48,7 @@ export class EventReader {
    * A node decodes one large record at a time. So the work stops as soon as `isNeeded` returns false, and other readers
    * need not wait for a value that nobody will use.
    */
-  *prepare(slice: readonly LogBatch[], isNeeded: () => boolean): Sliced<void> {
+  *decodeLargeRecord(slice: readonly LogBatch[], isNeeded: () => boolean): Sliced<void> {
     const batch = slice.find(({ kind }) => kind === 'records');
     const work = batch === undefined ? undefined : this.#decodeAhead(batch);
     while (isNeeded() && work?.next().done === false) yield;
@@ -70,9 +70,9 @@ export class EventReader {
       const value = yield* work;
       // Cache the encoded form of the value, so that forwarding it need not encode it again.
       yield* rememberBytes(value, encoded, true);
-      this.#prepared = { sequence, value };
+      this.#largeValue = { sequence, value };
     } catch (cause) {
-      this.#prepared = { sequence, value: this.#onUndecodable(sequence, cause) };
+      this.#largeValue = { sequence, value: this.#onUndecodable(sequence, cause) };
     }
   }
 
@@ -118,9 +118,9 @@ export class EventReader {
 
   #decode(): unknown {
     const { bytes, valueStart, valueEnd, sequence } = this.#cursor;
-    const prepared = this.#prepared;
-    this.#prepared = undefined;
-    if (prepared?.sequence === sequence) return prepared.value;
+    const largeValue = this.#largeValue;
+    this.#largeValue = undefined;
+    if (largeValue?.sequence === sequence) return largeValue.value;
     try {
       return this.#decoder.decode(bytes, valueStart, valueEnd);
     } catch (cause) {

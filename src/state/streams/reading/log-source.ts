@@ -29,21 +29,21 @@ export function createFilter(
 
 export interface SourceParts {
   /** Set for streams that retain only the newest records of each topic. */
-  readonly newest?: NewestPerTopic | undefined;
+  readonly newestPerTopic?: NewestPerTopic | undefined;
   readonly counts?: StreamCounts;
   /**
    * Set for a reader that copies the records into another stream, and so must get only records that are synced to disk.
    * A power failure can lose an unsynced record, whose sequence is then reused. A reader that had already copied the
    * lost record would skip the new one as a duplicate.
    */
-  readonly syncs?: boolean;
+  readonly syncsBeforeChunk?: boolean;
   /**
    * The generations of the log. Each time the log is opened, a new generation with a random id begins. A reader that
    * copies the log identifies a record by its generation and sequence, so no chunk is returned until the current
    * generation is stored. If a crash lost the generation but not its records, they would count as part of another
    * generation, and be copied twice.
    */
-  readonly lives?: LogGenerations | undefined;
+  readonly generations?: LogGenerations | undefined;
   /** Returns the reason why the log was closed. Without it, a source that follows the log just ends. */
   readonly endError?: () => Error | undefined;
 }
@@ -59,15 +59,19 @@ export class LogSource implements ChunkSource {
   #reader: LogReader | undefined;
   /** The sequence before which the read ends. `Infinity` if it follows new records. */
   readonly #endSequence: number;
-  readonly #syncs: boolean;
+  readonly #syncsBeforeChunk: boolean;
   readonly #generations: LogGenerations | undefined;
   #isClosed = false;
   readonly #endError: SourceParts['endError'];
   readonly #counts: StreamCounts | undefined;
 
   /** Throws `invalid-topic`. */
-  constructor(log: Log, request: ReadRequest, { newest, counts, endError, lives, syncs = false }: SourceParts = {}) {
-    this.#syncs = syncs;
+  constructor(
+    log: Log,
+    request: ReadRequest,
+    { newestPerTopic: newest, counts, endError, generations: lives, syncsBeforeChunk: syncs = false }: SourceParts = {},
+  ) {
+    this.#syncsBeforeChunk = syncs;
     this.#generations = lives;
     this.#endError = endError;
     this.#counts = counts;
@@ -90,7 +94,7 @@ export class LogSource implements ChunkSource {
       const shouldReturn =
         matching.length > 0 || (this.#request.tellsProgress === true && reader.position >= this.#log.end);
       if (!shouldReturn) continue;
-      if (this.#syncs) await this.#log.stored('synced');
+      if (this.#syncsBeforeChunk) await this.#log.stored('synced');
       if (this.#generations?.isPending === true) await this.#generations.stored();
       return { batches: matching, next: reader.position };
     }

@@ -4,7 +4,7 @@ import type { ChunkSource, ReadRequest, StreamHost } from '../stream-host.js';
 
 /** The range of sequences that one reading has returned, and the generations of the log from which they came. */
 interface PastReading {
-  readonly lives: readonly LogGeneration[];
+  readonly generations: readonly LogGeneration[];
   readonly first: number;
   next: number;
 }
@@ -29,18 +29,18 @@ export class PastReadings {
    * they are reported as a `merged` gap.
    */
   async open(host: StreamHost, request: ReadRequest, onGap: (gap: StreamGap) => void): Promise<ChunkSource> {
-    const { lives } = await host.sourceInfo(request.stream);
+    const { lives: generations } = await host.sourceInfo(request.stream);
     // A leader of an older release reports no generations, so there is nothing to compare.
-    if (lives === undefined) return host.read(request);
+    if (generations === undefined) return host.read(request);
     // 0 stands for a start that is not a sequence, which continues no earlier reading.
     const first = request.from.kind === 'sequence' ? request.from.sequence : 0;
     const continued =
       this.#readings.findLast(({ next }) => next === first) ??
       this.#readings.findLast((one) => one.first < first && first < one.next);
-    const firstDivergent = continued === undefined ? first : findGenerationFork(continued.lives, lives);
+    const firstDivergent = continued === undefined ? first : findGenerationFork(continued.generations, generations);
     if (firstDivergent < first) onGap({ from: firstDivergent, to: first, reason: 'merged' });
     const source = await host.read(request);
-    const reading = { lives, first, next: first };
+    const reading = { generations, first, next: first };
     if (this.#readings.push(reading) > readingsMax) this.#readings.shift();
     return {
       next: async () => {

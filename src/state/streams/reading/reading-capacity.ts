@@ -50,9 +50,9 @@ export class ReadingCapacity {
     return this.#largeRecordQueue.run(work);
   }
 
-  /** If `slice` is a large record, returns a promise that resolves when `EventReader.prepare` has decoded it. */
+  /** If `slice` is a large record, returns a promise that resolves when `EventReader.decodeLargeRecord` has decoded it. */
   prepareLarge(reader: EventReader, slice: readonly LogBatch[], isNeeded: () => boolean): Promise<void> | undefined {
-    return countBytes(slice) > turnBytes ? this.decodeLarge(reader.prepare(slice, isNeeded)) : undefined;
+    return countBytes(slice) > turnBytes ? this.decodeLarge(reader.decodeLargeRecord(slice, isNeeded)) : undefined;
   }
 
   /**

@@ -24,16 +24,16 @@ export class TopicHeads implements StreamIndex {
   readonly #log: Log;
   readonly #sequences: IndexTable<number>;
   /** Bloom filter of the evicted topics, so that a new topic needs no look-up. */
-  #evicted: BloomFilter | undefined;
+  #evictedTopics: BloomFilter | undefined;
   /**
    * The highest sequence of any evicted topic. If `expect` is at least this, no evicted topic can have a record after
    * it, so no look-up is needed.
    */
   #newestEvicted = 0;
   /** The topics that the next look-up will search for, each with the initial result 0. */
-  #requested: Map<string, number> | undefined;
+  #nextLookUpTopics: Map<string, number> | undefined;
   /** The results of the last look-up. They stay until the next one. */
-  #found: Map<string, number> | undefined;
+  #lookUpResults: Map<string, number> | undefined;
 
   constructor(log: Log, owner: IndexOwner) {
     this.#log = log;
@@ -51,15 +51,15 @@ export class TopicHeads implements StreamIndex {
   requestLookUp(topic: string, expect: number): boolean {
     if (this.#newestEvicted <= expect || this.#newestEvicted < this.#log.first) return false;
     const key = shortenKey(topic);
-    if (this.#find(key) !== undefined || this.#evicted?.mayHave(key) !== true) return false;
-    (this.#requested ??= new Map()).set(key, 0);
+    if (this.#find(key) !== undefined || this.#evictedTopics?.mayHave(key) !== true) return false;
+    (this.#nextLookUpTopics ??= new Map()).set(key, 0);
     return true;
   }
 
   /** Scans the log once for all topics that `requestLookUp` has queued. `get` MUST wait for the scan. */
   lookUp(): Promise<void> {
-    this.#found = this.#requested;
-    this.#requested = undefined;
+    this.#lookUpResults = this.#nextLookUpTopics;
+    this.#nextLookUpTopics = undefined;
     const add = ({ topic, sequence }: IndexedRecord): void => this.#updateLookUpResult(shortenKey(topic), sequence);
     return readStored(this.#log, () => this.#log.first, { add });
   }
@@ -76,7 +76,7 @@ export class TopicHeads implements StreamIndex {
     if (indexed !== undefined) return this.#sequences.replace(key, Math.max(indexed, sequence));
     // During the initial scan, a newer record of this topic may already have been appended and evicted. Indexing the
     // older record would make it look like the newest one, so leave the topic to a look-up.
-    if (sequence < this.#newestEvicted && this.#evicted?.mayHave(key) === true) return;
+    if (sequence < this.#newestEvicted && this.#evictedTopics?.mayHave(key) === true) return;
     this.#sequences.add(key, sequence);
   }
 
@@ -85,11 +85,11 @@ export class TopicHeads implements StreamIndex {
   }
 
   #find(key: string): number | undefined {
-    return this.#sequences.get(key) ?? this.#found?.get(key);
+    return this.#sequences.get(key) ?? this.#lookUpResults?.get(key);
   }
 
   #updateLookUpResult(key: string, sequence: number): void {
-    if ((this.#found?.get(key) ?? sequence) < sequence) this.#found?.set(key, sequence);
+    if ((this.#lookUpResults?.get(key) ?? sequence) < sequence) this.#lookUpResults?.set(key, sequence);
   }
 
   /**
@@ -99,10 +99,10 @@ export class TopicHeads implements StreamIndex {
    */
   #onEvicted(key: string, sequence: number): boolean {
     if (sequence < this.#log.first) return false;
-    if (this.#evicted === undefined || this.#newestEvicted < this.#log.first) {
-      this.#evicted = new BloomFilter(this.#sequences.bytes * filterShare);
+    if (this.#evictedTopics === undefined || this.#newestEvicted < this.#log.first) {
+      this.#evictedTopics = new BloomFilter(this.#sequences.bytes * filterShare);
     }
-    this.#evicted.add(key);
+    this.#evictedTopics.add(key);
     this.#newestEvicted = Math.max(this.#newestEvicted, sequence);
     return true;
   }

@@ -5,9 +5,9 @@ import { Pending } from '../../../base/pending.js';
  * Longest wait for the batches of other nodes. Each node sends a batch every 20 ms, so however the timers of two nodes
  * are offset, the batch of one arrives at most 10 ms after that of the other.
  */
-export const joinMs = 10;
+export const waitMsMax = 10;
 /** A batch is expected only from nodes that have sent one within this time. */
-const expectedMs = 50;
+const senderActiveMs = 50;
 /** A batch with this many records does not wait, because it is worth a sync of its own. */
 const recordsMax = 128;
 
@@ -19,7 +19,7 @@ const recordsMax = 128;
 export class BeatJoin {
   readonly #clock: Clock;
   /** Arrival time of the last batch from each node. */
-  readonly #lastMs = new Map<string, number>();
+  readonly #lastBatchMsByNode = new Map<string, number>();
   #currentWait: { readonly sinceMs: number; readonly all: Pending; readonly cancel: CancelTimer } | undefined;
 
   constructor(clock: Clock) {
@@ -32,7 +32,7 @@ export class BeatJoin {
    */
   join(node: string, recordCount: number): Promise<void> | undefined {
     const nowMs = this.#clock.now();
-    this.#lastMs.set(node, nowMs);
+    this.#lastBatchMsByNode.set(node, nowMs);
     if (recordCount >= recordsMax || !this.#isAnotherBatchExpected(this.#currentWait?.sinceMs ?? nowMs)) {
       this.#release();
       return undefined;
@@ -40,19 +40,19 @@ export class BeatJoin {
     this.#currentWait ??= {
       sinceMs: nowMs,
       all: new Pending(),
-      cancel: this.#clock.setTimer(after(nowMs, joinMs), this.#release),
+      cancel: this.#clock.setTimer(after(nowMs, waitMsMax), this.#release),
     };
     return this.#currentWait.all.promise;
   }
 
   /**
-   * Whether some node is about to send a batch: it is still active, but its last batch came more than `joinMs` before
+   * Whether some node is about to send a batch: it is still active, but its last batch came more than `waitMsMax` before
    * `sinceMs`, the start of the current wait.
    */
   #isAnotherBatchExpected(sinceMs: number): boolean {
-    for (const [node, lastMs] of this.#lastMs) {
-      if (sinceMs - lastMs >= expectedMs) this.#lastMs.delete(node);
-      else if (sinceMs - lastMs > joinMs) return true;
+    for (const [node, lastMs] of this.#lastBatchMsByNode) {
+      if (sinceMs - lastMs >= senderActiveMs) this.#lastBatchMsByNode.delete(node);
+      else if (sinceMs - lastMs > waitMsMax) return true;
     }
     return false;
   }

@@ -77,7 +77,7 @@ function isHeldRow(row: unknown): row is HeldRow {
 }
 
 /** Returns the fields of a row that must change together with a new definition. */
-export function describeChange(
+export function rowChangesForDefinition(
   { definition: old, isGrowing }: HeldRow,
   definition: StreamDefinition,
 ): Partial<HeldRow> {
@@ -118,7 +118,7 @@ export class HeldStream {
    * True from when this replica finds that its disk has lost its newest records, until it is a complete follower or the
    * leader again.
    */
-  hasLostEnd = false;
+  hasLostNewestRecords = false;
   /**
    * True if this replica has had every confirmed record at some time since its start, and has lost no files since. That
    * proves that its disk is not an old backup and has not lost records, which a replica that has just started cannot
@@ -132,7 +132,7 @@ export class HeldStream {
   #log: Log | undefined;
   #repairs: Repairs | undefined;
   /** Keeps retention from deleting records that are still needed. `keepFrom` moves it. */
-  #hold: LogHold | undefined;
+  #retentionHold: LogHold | undefined;
   /** Appends the batches of updates while this node is a follower. */
   #writer: StreamLeader | undefined;
   /** The lowest `Log.missingFrom` seen: where the oldest deleted or replaced file began. It survives a reopening. */
@@ -148,17 +148,17 @@ export class HeldStream {
   /** The argument of the last `keepFrom`. It survives a reopening. */
   #retainedFrom = 0;
   /** True from dropping records for a full disk until `checkSpace` succeeds. */
-  #hasDropped = false;
+  #hasDroppedForSpace = false;
 
   /**
-   * `mayDropAlone` decides whether a nearly full disk may drop records without a leader on another node having deleted
+   * `mayDropUnilaterally` decides whether a nearly full disk may drop records without a leader on another node having deleted
    * them first. That is the case to decide while this node is the leader, or the stream has none.
    */
-  constructor(row: HeldRow, parts: ReplicationParts, mayDropAlone: (isFull: boolean) => boolean) {
+  constructor(row: HeldRow, parts: ReplicationParts, mayDropUnilaterally: (isFull: boolean) => boolean) {
     this.run = parts.newId();
     this.#row = row;
     this.#parts = parts;
-    this.#mayDropUnilaterally = mayDropAlone;
+    this.#mayDropUnilaterally = mayDropUnilaterally;
   }
 
   get row(): HeldRow {
@@ -230,7 +230,7 @@ export class HeldStream {
     // After the retention was lowered, the log keeps discarded records on disk for a grace period. If the change was
     // rolled back, they are readable again, and followers must not be told to delete them.
     this.trimmedBefore = Math.min(this.trimmedBefore, log.first);
-    this.hasLostEnd ||= log.loss !== undefined;
+    this.hasLostNewestRecords ||= log.loss !== undefined;
     log.listenMissing?.(() => {
       this.#missingFrom = Math.min(this.#missingFrom ?? Infinity, log.missingFrom ?? log.first);
       this.isProven = false;
@@ -249,7 +249,7 @@ export class HeldStream {
 
   /** Called when this node has stored its term as the new leader. */
   noteTakeOver(): void {
-    this.hasLostEnd = false;
+    this.hasLostNewestRecords = false;
     this.isProven = this.wasLeader = true;
   }
 
@@ -258,7 +258,7 @@ export class HeldStream {
     const last = this.#row.terms.at(-1);
     const isComplete = this.#isFollower() && (last?.first ?? 0) <= this.log.next;
     this.isProven ||= isComplete;
-    if (isComplete) this.hasLostEnd = false;
+    if (isComplete) this.hasLostNewestRecords = false;
     return isComplete;
   }
 
@@ -272,7 +272,7 @@ export class HeldStream {
     const { first, next } = this.log;
     const missingFrom = this.#missingFrom;
     const from = Math.max(first, Math.min(next, missingFrom ?? next));
-    this.hasLostEnd = true;
+    this.hasLostNewestRecords = true;
     await this.truncate(from);
     // Keep the mark if an older file has disappeared meanwhile.
     if (this.#missingFrom === missingFrom) this.#missingFrom = undefined;
@@ -284,12 +284,12 @@ export class HeldStream {
     const headroom = await readHeadroom?.();
     // After a drop, require more space than one deleted file frees. Otherwise two full replicas would hand the stream
     // back and forth.
-    const neededBytes = this.#hasDropped ? Math.min(this.log.bytes / 2, sufficientFreeBytes) : 0;
+    const neededBytes = this.#hasDroppedForSpace ? Math.min(this.log.bytes / 2, sufficientFreeBytes) : 0;
     // `untilShortBytes` is the space left before the disk counts as nearly full.
     if (headroom !== undefined && headroom.untilShortBytes < neededBytes) {
       throw new ClusterError('disk-full', `the disk of node ${self} is nearly full`);
     }
-    this.#hasDropped = false;
+    this.#hasDroppedForSpace = false;
   }
 
   /**
@@ -303,7 +303,7 @@ export class HeldStream {
   /** Lets retention delete the records before `sequence`. */
   keepFrom(sequence: number): void {
     this.#retainedFrom = sequence;
-    this.#hold?.move(sequence);
+    this.#retentionHold?.move(sequence);
   }
 
   async close(): Promise<void> {
@@ -311,8 +311,8 @@ export class HeldStream {
     const repairs = this.#repairs;
     this.#log = undefined;
     this.#repairs = undefined;
-    this.#hold = undefined;
-    this.#writer?.release();
+    this.#retentionHold = undefined;
+    this.#writer?.releaseIndexes();
     this.#writer = undefined;
     this.#leaderFirst = 0;
     this.#leaderGrace = undefined;
@@ -333,7 +333,7 @@ export class HeldStream {
     const { end } = this.log;
     await this.reopen();
     if (this.log.next >= end) return;
-    this.hasLostEnd = true;
+    this.hasLostNewestRecords = true;
     this.isProven = false;
     throw new ClusterError('unavailable', `the files of stream ${this.#row.stream} have lost records: check the disk`);
   }
@@ -486,16 +486,16 @@ export class HeldStream {
    */
   #mayDrop(next: number, isFull: boolean): boolean {
     const mayDrop = next <= this.#leaderFirst || this.#mayDropUnilaterally(isFull);
-    this.#hasDropped ||= mayDrop;
+    this.#hasDroppedForSpace ||= mayDrop;
     return mayDrop;
   }
 
   #attachLog(log: Log): void {
     this.#repairs = new Repairs(this, log, this.#parts);
-    this.#hold?.release();
+    this.#retentionHold?.release();
     // Hold all records until `keepFrom` releases them, because the leader decides what may be deleted. The exception is
     // a stream with `eventsPerTopic`, which each replica compacts itself.
-    if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#hold = log.hold(log.first);
+    if (this.#row.definition.retention?.eventsPerTopic === undefined) this.#retentionHold = log.hold(log.first);
     // Normally the hold advances as records are confirmed. That can deadlock on full disks: followers confirm nothing
     // until they have space, and they delete only what the leader has deleted. So let retention delete the records that
     // are already known to be confirmed right away.

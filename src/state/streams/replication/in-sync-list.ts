@@ -147,10 +147,10 @@ export class InSyncList {
     // `isGrowing` lets a formerly unreplicated stream continue alone, which ends with its first listed follower.
     if (held.row.isGrowing === true) await held.save({ isGrowing: undefined });
     const others = proposed.map(({ name, start }) => ({ name, ...must(start, 'the answer of a complete copy') }));
-    // `holder` is the id of a replica, and `run` the id of its current start. `list` returns false if this leader is
+    // `holder` is the id of a replica, and `run` the id of its current start. `listInSync` returns false if this leader is
     // deposed.
     const replicas = [{ name: this.#parts.self, holder: held.row.holder, run: held.run }, ...others];
-    if ((await strict?.list(firstTerm.id, replicas)) === false) this.#isDeposed = true;
+    if ((await strict?.listInSync(firstTerm.id, replicas)) === false) this.#isDeposed = true;
     this.#registrySeenAtMs = this.#parts.clock.now();
     if (!proposed.every((one) => this.hasSession(one))) return;
     // Store the term only after the registry write. Otherwise each retry would add a term while the registry has no

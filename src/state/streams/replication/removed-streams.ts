@@ -44,9 +44,9 @@ export class RemovedStreams {
   }
 
   find(id: string): RemovalNote | undefined {
-    const note = this.#tombstones.get(id);
-    if (note === undefined) return undefined;
-    const [by, history] = splitTombstone(note);
+    const bytes = this.#tombstones.get(id);
+    if (bytes === undefined) return undefined;
+    const [by, history] = splitTombstone(bytes);
     return { by, history };
   }
 
@@ -59,11 +59,11 @@ export class RemovedStreams {
   }
 
   /**
-   * Like `add`, for a stream of which this node has a replica. Without a `note` from another node, this node is the one
+   * Like `add`, for a stream of which this node has a replica. Without a `tombstone` from another node, this node is the one
    * that removes it.
    */
-  addForReplica({ stream, id, terms }: HeldRow, note: RemovalNote | undefined): void {
-    this.add({ ...(note ?? { history: termsToHistory(terms, this.#parts.self) }), stream, id });
+  addForReplica({ stream, id, terms }: HeldRow, tombstone: RemovalNote | undefined): void {
+    this.add({ ...(tombstone ?? { history: termsToHistory(terms, this.#parts.self) }), stream, id });
   }
 
   /**
@@ -71,12 +71,12 @@ export class RemovedStreams {
    * contact.
    */
   notifyIfRemoved(leader: string, stream: string, id = ''): boolean {
-    const note = this.find(id);
-    if (note === undefined) return false;
+    const tombstone = this.find(id);
+    if (tombstone === undefined) return false;
     // If an unreplicated stream has since been created under this name, it is about to hand its records over to that
     // leader, whose stream must therefore stay. A leader keeps its stream if the tombstone has no `by`, so omit it.
-    const by = this.#hasUnreplicatedNamesake(stream) ? undefined : note.by;
-    void Promise.allSettled([this.#parts.peer(leader).dropLate({ stream, id, by, history: note.history })]);
+    const by = this.#hasUnreplicatedNamesake(stream) ? undefined : tombstone.by;
+    void Promise.allSettled([this.#parts.peer(leader).dropLate({ stream, id, by, history: tombstone.history })]);
     return true;
   }
 
@@ -85,17 +85,17 @@ export class RemovedStreams {
    * has no tombstone, and the result is true. The replica then continues the stream, or submits its records to a new
    * one.
    */
-  async keepIfInUse(held: HeldStream, notes: readonly RemovalNote[], isLeader: boolean): Promise<boolean> {
+  async keepIfInUse(held: HeldStream, received: readonly RemovalNote[], isLeader: boolean): Promise<boolean> {
     const { stream, id, definition } = held.row;
-    const tombstones = [...notes];
+    const tombstones = [...received];
     let newId = toNextId(id);
     // Other replicas may have continued under the next id, and that stream may have been removed too.
-    for (let note = this.find(newId); note !== undefined; note = this.find(newId)) {
-      tombstones.push(note);
+    for (let tombstone = this.find(newId); tombstone !== undefined; tombstone = this.find(newId)) {
+      tombstones.push(tombstone);
       newId = toNextId(newId);
     }
     const isServing = isLeader || this.#hasSteppedDownForNewStream(held);
-    if (!tombstones.every((note) => this.#isInUse(held, note, isServing))) return false;
+    if (!tombstones.every((note) => this.#mayHaveNewerRecords(held, note, isServing))) return false;
     // The removal of a strict stream deletes its registry entry. So the entry exists, and can be renamed, only if the
     // stream became strict after the removal.
     if (definition.strict === true && !(await new StrictEntry(stream, this.#parts).rename(id, newId))) return false;
@@ -110,16 +110,16 @@ export class RemovedStreams {
    * Notifies the other nodes after the local deletion, even if that fails. Resolves when no restart can bring the
    * stream back.
    */
-  async announce({ stream, id, terms }: HeldRow, deleting: Promise<void>): Promise<void> {
+  async announce({ stream, id, terms }: HeldRow, localDeletion: Promise<void>): Promise<void> {
     const { self, dataNodes, peer, local } = this.#parts;
-    await Promise.allSettled([deleting]);
+    await Promise.allSettled([localDeletion]);
     // No tombstone exists if the registry has refused the removal. The stream is then unchanged.
-    if (!this.has(id)) return deleting;
+    if (!this.has(id)) return localDeletion;
     const responses = new Map<string, DropResponse | undefined>();
     const removal = { stream, id, ...this.find(id) };
     const notify = async (node: string): Promise<unknown> => responses.set(node, await peer(node).drop(removal));
     await Promise.allSettled([this.#storeTombstone(id), ...dataNodes().map(({ name }) => notify(name))]);
-    await deleting;
+    await localDeletion;
     // `isNoted` means that the node has stored the tombstone. One stored tombstone is enough.
     if ([...responses.values()].some((response) => response?.isNoted === true)) return;
     await local.closed.whenDeleted(stream);
@@ -160,39 +160,45 @@ export class RemovedStreams {
    */
   #deleteOldest(newest: string): void {
     const others = [...this.#tombstones.entries()].filter(([id]) => id !== newest);
-    const notes = others.map(([id, note]) => ({ id, atMs: Number(splitTombstone(note)[2] ?? 0) }));
-    for (const { id } of notes.toSorted((left, right) => left.atMs - right.atMs).slice(0, 1 - tombstonesMax)) {
+    const candidates = others.map(([id, note]) => ({ id, atMs: Number(splitTombstone(note)[2] ?? 0) }));
+    for (const { id } of candidates.toSorted((left, right) => left.atMs - right.atMs).slice(0, 1 - tombstonesMax)) {
       this.#tombstones.delete(id);
     }
   }
 
   /** True if the replica may have records from after the removal, or is about to get some. */
-  #isInUse({ row, history: localHistory }: HeldStream, { by, history }: RemovalNote, isServing: boolean): boolean {
+  #mayHaveNewerRecords(
+    { row, history: localHistory }: HeldStream,
+    { by: remover, history: removerHistory }: RemovalNote,
+    isServing: boolean,
+  ): boolean {
     const isStrict = row.definition.strict === true;
     // A serving leader keeps a stream that is not strict if the tombstone names no remover, or if an unreplicated
     // stream of the same name is about to hand its records over.
-    if (isServing && !isStrict && (by === undefined || this.#hasUnreplicatedNamesake(row.stream))) return true;
+    if (isServing && !isStrict && (remover === undefined || this.#hasUnreplicatedNamesake(row.stream))) return true;
     // Whether this replica may have acknowledged records that the remover never saw. `undefined` if the tombstone has
     // no history, or one that does not reach back far enough.
-    const hasUnseen = history === undefined ? undefined : hasUnseenRecords(localHistory, history, row.confirmed);
-    if (hasUnseen !== undefined || isStrict || by === undefined) return hasUnseen === true;
+    const hasUnseen =
+      removerHistory === undefined ? undefined : hasUnseenRecords(localHistory, removerHistory, row.confirmed);
+    if (hasUnseen !== undefined || isStrict || remover === undefined) return hasUnseen === true;
     // The tombstone has no usable history, so the local terms must decide. The remover has not been a replica since the
     // removal, so records written after the last term that included it may be newer than the removal. Only the node
     // that led the stream (`home`) when the last record was written keeps them, because it has all that its followers
     // have.
-    const hasWrittenWithout = (node: string): boolean => {
+    const hasRecordsAfterNodeLeft = (node: string): boolean => {
       const later =
         localHistory.terms[localHistory.terms.findLastIndex((term) => replicasOfTerm(term).includes(node)) + 1];
       return later !== undefined && later.first < localHistory.next;
     };
-    // A serving leader can accept a record at any moment, so it also keeps a stream that has had records if `by`
+    // A serving leader can accept a record at any moment, so it also keeps a stream that has had records if `remover`
     // was never a replica.
-    if (isServing) return hasWrittenWithout(by);
-    // If `by` was never a replica, it only relayed the removal, and any replica may have been the remover.
+    if (isServing) return hasRecordsAfterNodeLeft(remover);
+    // If `remover` was never a replica, it only relayed the removal, and any replica may have been the remover.
     const replicas = localHistory.terms.flatMap(replicasOfTerm);
-    const removers = replicas.includes(by) ? [by] : replicas;
+    const removers = replicas.includes(remover) ? [remover] : replicas;
     return (
-      findTerm(localHistory.terms, localHistory.next - 1)?.home === this.#parts.self && removers.some(hasWrittenWithout)
+      findTerm(localHistory.terms, localHistory.next - 1)?.home === this.#parts.self &&
+      removers.some(hasRecordsAfterNodeLeft)
     );
   }
 
@@ -221,8 +227,8 @@ export class RemovedStreams {
 }
 
 /** Splits a stored tombstone into `[removing node, history, time in ms]`. Those of earlier releases may be empty. */
-function splitTombstone(note: Uint8Array): readonly (string | undefined)[] {
-  return bytesToText(note)
+function splitTombstone(bytes: Uint8Array): readonly (string | undefined)[] {
+  return bytesToText(bytes)
     .split('\n')
     .map((part) => (part === '' ? undefined : part));
 }
@@ -232,12 +238,12 @@ function splitTombstone(note: Uint8Array): readonly (string | undefined)[] {
  * that a vague one cannot decide the fate of this replica's records. In order of preference, they have a history, name
  * a remover that was a replica, or name any remover.
  */
-export function selectBestTombstones(notes: readonly RemovalNote[], { terms }: HeldRow): readonly RemovalNote[] {
+export function selectBestTombstones(tombstones: readonly RemovalNote[], { terms }: HeldRow): readonly RemovalNote[] {
   const replicas = new Set(terms.flatMap(replicasOfTerm));
   const choices = [
-    notes.filter(({ history }) => history !== undefined),
-    notes.filter(({ by }) => by !== undefined && replicas.has(by)),
-    notes.filter(({ by }) => by !== undefined),
+    tombstones.filter(({ history }) => history !== undefined),
+    tombstones.filter(({ by }) => by !== undefined && replicas.has(by)),
+    tombstones.filter(({ by }) => by !== undefined),
   ];
-  return choices.find((choice) => choice.length > 0) ?? notes;
+  return choices.find((choice) => choice.length > 0) ?? tombstones;
 }

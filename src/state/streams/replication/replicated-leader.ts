@@ -23,7 +23,7 @@ import type { StrictEntry } from './strict-entry.js';
  */
 const mergerIdleMs = 60_000;
 /** Interval at which the leader of a strict stream checks that the registry still names it. */
-const entryCheckMs = 10_000;
+const registryCheckMs = 10_000;
 /** Interval of the registry check for a degraded leader, which hands over as soon as the registry responds. */
 const degradedCheckMs = 500;
 /** Interval at which a leader stores how far its records are confirmed, if that has changed. */
@@ -64,7 +64,7 @@ export class ReplicatedLeader {
    */
   #mergedEnd = 0;
   #registryCheckedAtMs: number;
-  #markedAtMs: number;
+  #confirmedSavedAtMs: number;
   #isProbingFollowers = false;
   #hasStartFailed = false;
   /** A follower that could store a change while the local disk was full or hanging. */
@@ -82,10 +82,10 @@ export class ReplicatedLeader {
     this.replicaSet = new ReplicaSet({ ...leader, onChange: () => this.#announce() }, parts);
     this.spaceSearch = new SpaceSearch(held, parts, () => ({
       complete: this.replicaSet.inSync.names,
-      able: this.#findDiskTargets(),
+      electable: this.#findSuccessorsForBadDisk(),
     }));
     this.#registryCheckedAtMs = parts.clock.now();
-    this.#markedAtMs = parts.clock.now();
+    this.#confirmedSavedAtMs = parts.clock.now();
   }
 
   /** The follower that is first in line to take over. */
@@ -126,8 +126,8 @@ export class ReplicatedLeader {
     this.#log = log;
     const hosting = this.#parts.local.host(row.stream, row.definition, {
       log,
-      patientLog: { read: (from) => log.readWaitingForRepair(from) },
-      ownLog: new OwnLog(this.#held, this.#diskMonitor),
+      repairAwaitingLog: { read: (from) => log.readWaitingForRepair(from) },
+      localLog: new OwnLog(this.#held, this.#diskMonitor),
       state: this.#state,
       replicaCount: () => confirmations.replicaCount,
       inSyncFollowers: () => this.replicaSet.inSync.names,
@@ -149,9 +149,9 @@ export class ReplicatedLeader {
     if (this.#parts.clock.now() - this.#lastMergeAtMs > mergerIdleMs) this.#setMerger(undefined);
     if (this.#diskMonitor.isBlocked && !this.#isProbingFollowers) void this.#probeFollowers();
     // The leader is *avoided* while its node is degraded, for example by a slow disk.
-    const checkMs = this.replicaSet.policy.isLeaderAvoided ? degradedCheckMs : entryCheckMs;
+    const checkMs = this.replicaSet.policy.isLeaderAvoided ? degradedCheckMs : registryCheckMs;
     if (this.#parts.clock.now() - this.#registryCheckedAtMs > checkMs) void this.#checkRegistryEntry();
-    if (this.#parts.clock.now() - this.#markedAtMs > markIntervalMs) this.#saveConfirmedMark();
+    if (this.#parts.clock.now() - this.#confirmedSavedAtMs > markIntervalMs) this.#saveConfirmedMark();
     if (this.#hosted === undefined) return;
     if (!this.mustHandOver) this.#healthyFollower = undefined;
     this.replicaSet.tick();
@@ -276,7 +276,7 @@ export class ReplicatedLeader {
   async #probeFollowers(): Promise<void> {
     const { stream, id } = this.#held.row;
     this.#isProbingFollowers = true;
-    for (const name of this.#findDiskTargets()) {
+    for (const name of this.#findSuccessorsForBadDisk()) {
       try {
         await this.#parts.peer(name).tryDisk({ stream, id });
         // Check again: after a pause of this process, the disk only seemed to hang.
@@ -295,7 +295,7 @@ export class ReplicatedLeader {
    * sending the queue of a bridge, only nodes with the same work qualify. On any other node the queue would never be
    * sent, and so would never shrink. If the local disk hangs, any electable node will do.
    */
-  #findDiskTargets(): readonly string[] {
+  #findSuccessorsForBadDisk(): readonly string[] {
     const { directory, dataNodes } = this.#parts;
     const { stream } = this.#held.row;
     if (this.#diskMonitor.isHanging || !directory.isPreferredLeader(stream)) return this.#electable;
@@ -317,7 +317,7 @@ export class ReplicatedLeader {
 
   /** Stores how far the records are confirmed, unless that is unchanged or would lower the mark of merged records. */
   #saveConfirmedMark(): void {
-    this.#markedAtMs = this.#parts.clock.now();
+    this.#confirmedSavedAtMs = this.#parts.clock.now();
     const { next, isEnded } = this.confirmations;
     const { terms, confirmed } = this.#held.row;
     const term = findTerm(terms, next - 1)?.id;

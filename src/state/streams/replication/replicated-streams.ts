@@ -92,7 +92,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
     // A failed deletion is reported and retried by `ClosedStreams`.
     await Promise.allSettled(removed.map((replica) => replica.discard()));
     this.#unlisten = [
-      directory.listen((stream) => void this.#replicas.get(stream)?.look()),
+      directory.listen((stream) => void this.#replicas.get(stream)?.checkRole()),
       directory.listenToNodes(() => this.#checkRoles()),
     ];
     // Announce that this node can store replicas.
@@ -100,7 +100,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
     if (replicationOption !== undefined) this.#inheritedReplication = new InheritedReplication(this.#parts);
     // Do not wait for strict streams. They need the registry, whose majority may be waiting for this node to start.
     const replicas = [...this.#replicas.values()].filter(({ row }) => row.definition.strict !== true);
-    await Promise.all(replicas.map((replica) => replica.look()));
+    await Promise.all(replicas.map((replica) => replica.checkRole()));
   }
 
   /**
@@ -312,7 +312,7 @@ export class ReplicatedStreams implements ReplicationPeer, ReplicatedStreamManag
   }
 
   #checkRoles(): void {
-    for (const replica of this.#replicas.values()) void replica.look();
+    for (const replica of this.#replicas.values()) void replica.checkRole();
   }
 
   #add(row: HeldRow): StreamReplica {

@@ -11,10 +11,10 @@ const resultAgeMaxMs = 12_000;
 /** How long a leader with a nearly full disk retains its records for a replica that is offline or behind. */
 const replicaWaitMsMax = 600_000;
 
-/** The followers that have every confirmed record (`complete`), and the nodes that may become the leader (`able`). */
+/** The followers that have every confirmed record (`complete`), and the nodes that may become the leader (`electable`). */
 interface Followers {
   readonly complete: readonly string[];
-  readonly able: readonly string[];
+  readonly electable: readonly string[];
 }
 
 /** The result of querying the other replicas for free space. */
@@ -23,7 +23,7 @@ interface SearchResult {
   /** A complete follower with free space. */
   readonly target: string | undefined;
   /** True if the search may still succeed: a replica did not respond, or has space but has not caught up yet. */
-  readonly isOpen: boolean;
+  readonly maySucceedLater: boolean;
 }
 
 /**
@@ -48,7 +48,7 @@ export class SpaceSearch {
   /** The follower to which the leader should hand over. */
   get target(): string | undefined {
     const target = this.#findResult()?.target;
-    return target !== undefined && this.#listFollowers().able.includes(target) ? target : undefined;
+    return target !== undefined && this.#listFollowers().electable.includes(target) ? target : undefined;
   }
 
   /**
@@ -61,7 +61,7 @@ export class SpaceSearch {
     // Keep the records until a search has finished, and also if it has found a follower that will take over.
     if (result === undefined || result.target !== undefined) return false;
     const nowMs = this.#parts.clock.now();
-    this.#waitingSinceMs = result.isOpen ? (this.#waitingSinceMs ?? nowMs) : undefined;
+    this.#waitingSinceMs = result.maySucceedLater ? (this.#waitingSinceMs ?? nowMs) : undefined;
     return this.#waitingSinceMs === undefined || isFull || nowMs - this.#waitingSinceMs >= replicaWaitMsMax;
   }
 
@@ -73,17 +73,21 @@ export class SpaceSearch {
   /** Queries the other replicas for free space, and stores the outcome in `#result`. */
   async #search(): Promise<void> {
     const { self, clock } = this.#parts;
-    const { complete, able } = this.#listFollowers();
+    const { complete, electable } = this.#listFollowers();
     // Also query the nodes of the last term (period of leadership) that had a follower (`copy`). They are offline or
-    // behind now, but may have space and be worth waiting for. `able` comes first in `names`, so that its indexes match
-    // those of `spaces`.
+    // behind now, but may have space and be worth waiting for. `electable` comes first in `names`, so that its indexes match
+    // those of `hasSpaceResults`.
     const lastReplicatedTerm = this.#held.row.terms.findLast(({ copy }) => copy !== undefined);
     const formerReplicas = lastReplicatedTerm === undefined ? [] : replicasOfTerm(lastReplicatedTerm);
-    const names = [...able, ...formerReplicas.filter((name) => name !== self && !complete.includes(name))];
+    const names = [...electable, ...formerReplicas.filter((name) => name !== self && !complete.includes(name))];
     this.#isSearching = true;
-    const spaces = await Promise.all(names.map((name) => this.#hasSpace(name)));
-    const target = able.find((_, index) => spaces[index] === true);
-    this.#result = { atMs: clock.now(), target, isOpen: spaces.some((hasSpace) => hasSpace !== false) };
+    const hasSpaceResults = await Promise.all(names.map((name) => this.#hasSpace(name)));
+    const target = electable.find((_, index) => hasSpaceResults[index] === true);
+    this.#result = {
+      atMs: clock.now(),
+      target,
+      maySucceedLater: hasSpaceResults.some((hasSpace) => hasSpace !== false),
+    };
     this.#isSearching = false;
   }
 

@@ -90,6 +90,6 @@ export function shouldDepose(
 export function mayMissRecords({ held, hasAllConfirmed }: Standing, { ids, missing }: OtherReplicas): boolean {
   // No other replica has responded, or a node that may have all confirmed records has not reported a replica.
   const isAlone = ids.length === 0 || missing.length > 0;
-  // `hasLostEnd`: the end of the local log was found to be incomplete. `isDamaged`: the replica is corrupt.
-  return isAlone && (held.hasLostEnd || (held.isDamaged && !hasAllConfirmed));
+  // `hasLostNewestRecords`: the end of the local log was found to be incomplete. `isDamaged`: the replica is corrupt.
+  return isAlone && (held.hasLostNewestRecords || (held.isDamaged && !hasAllConfirmed));
 }

@@ -57,9 +57,9 @@ export class StreamMerger {
     }
   }
 
-  addOrigin({ log, first, next }: BatchOrigin): void {
-    const runs = this.#runsByOrigin.get(log) ?? [];
-    this.#runsByOrigin.set(log, runs);
+  addOrigin({ log: originId, first, next }: BatchOrigin): void {
+    const runs = this.#runsByOrigin.get(originId) ?? [];
+    this.#runsByOrigin.set(originId, runs);
     // Use a binary search, because there can be many runs: copying only some topics of another stream leaves a hole for
     // each skipped record.
     const index = countUpTo(runs, first);
@@ -75,25 +75,25 @@ export class StreamMerger {
     const { origin, timeMs } = batch;
     // Adding this offset to a sequence of the batch gives the record's sequence in its origin.
     const originOffset = origin === undefined ? 0 : origin.first - batch.first;
-    const runs: (SequenceRun & { readonly log: string })[] = [];
+    const newRuns: (SequenceRun & { readonly log: string })[] = [];
     const cursor = new RecordCursor();
     cursor.open(batch);
     while (cursor.move()) {
       const { sequence } = cursor;
-      const log = origin?.log ?? findTerm(terms, sequence)?.id;
-      if (log === undefined || this.#has(log, sequence + originOffset)) continue;
+      const originId = origin?.log ?? findTerm(terms, sequence)?.id;
+      if (originId === undefined || this.#hasRecord(originId, sequence + originOffset)) continue;
       // Also skip a record whose id the stream already has, but only if it originated in a term of this stream (`life`
       // is 0). The id of a record that was copied from another stream is unique only within that stream.
       if ((origin?.life ?? 0) === 0 && this.#hasId(cursor)) continue;
-      const last = runs.at(-1);
-      if (last?.log === log && last.next === sequence) last.next += 1;
-      else runs.push({ log, first: sequence, next: sequence + 1 });
+      const last = newRuns.at(-1);
+      if (last?.log === originId && last.next === sequence) last.next += 1;
+      else newRuns.push({ log: originId, first: sequence, next: sequence + 1 });
     }
-    return runs.map(({ log, first, next }) => ({
+    return newRuns.map(({ log: originId, first, next }) => ({
       body: sliceRecords(batch.body, first - batch.first, next - batch.first),
       count: next - first,
       timeMs,
-      origin: { log, life: origin?.life ?? 0, first: first + originOffset, next: next + originOffset },
+      origin: { log: originId, life: origin?.life ?? 0, first: first + originOffset, next: next + originOffset },
     }));
   }
 
@@ -102,8 +102,8 @@ export class StreamMerger {
     return id !== undefined && this.ids.find(id) !== undefined;
   }
 
-  #has(log: string, sequence: number): boolean {
-    const runs = this.#runsByOrigin.get(log) ?? [];
+  #hasRecord(originId: string, sequence: number): boolean {
+    const runs = this.#runsByOrigin.get(originId) ?? [];
     return sequence < (runs[countUpTo(runs, sequence) - 1]?.next ?? 0);
   }
 

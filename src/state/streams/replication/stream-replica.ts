@@ -25,13 +25,13 @@ import { idleMs } from './replication-policy.js';
 import type { SequenceRange } from './corruption.js';
 import { BackgroundCheck, SuccessorCheck } from './corruption-checks.js';
 import { isDiskError, isDiskFull } from './disk-monitor.js';
-import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
+import { rowChangesForDefinition, type HeldRow, HeldStream } from './held-stream.js';
 import { logDisagreement } from './log-disagreement.js';
 import { queryOtherReplicas } from './other-replicas.js';
 import { Standby } from './recording-handover.js';
 import { selectBestTombstones, type RemovedStreams } from './removed-streams.js';
 import { isNextLeader, isReplaceableFollower, mayMissRecords, shouldDepose, type Standing } from './standing.js';
-import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
+import { type FoundEntry, StrictEntry, type ElectionResult } from './strict-entry.js';
 import { discardTail } from './tail.js';
 
 /** How long a node that may be missing records waits for the other nodes of its last term before it takes over. */
@@ -56,7 +56,7 @@ interface Session {
 
 /**
  * The role of this node in one replicated stream: it runs elections, takes over, follows a leader, and steps down.
- * `ReplicatedStreams` routes the calls of other nodes to it, and calls `look` periodically, which compares the role
+ * `ReplicatedStreams` routes the calls of other nodes to it, and calls `checkRole` periodically, which compares the role
  * with the stream directory and corrects it. See docs/internals/replication.md.
  *
  * A _term_ is a period with one leader and the same followers. A record is _confirmed_ when all in-sync replicas have
@@ -81,8 +81,8 @@ export class StreamReplica {
   /** The local files of the stream: its log, and its stored metadata (`row`). */
   readonly #held: HeldStream;
   readonly #parts: ReplicationParts;
-  readonly #entry: StrictEntry;
-  readonly #removed: RemovedStreams;
+  readonly #registryEntry: StrictEntry;
+  readonly #removedStreams: RemovedStreams;
   readonly #onDeleted: () => void;
   /** Set while this node is the leader. */
   #leader: ReplicatedLeader | undefined;
@@ -117,16 +117,16 @@ export class StreamReplica {
   #isEnded = false;
   #isRemoved = false;
   /** The last logged reason why the stream has no leader, so that it is not logged again. */
-  #lastReason = '';
+  #lastLoggedReason = '';
 
   constructor(row: HeldRow, parts: ReplicationParts, removed: RemovedStreams, onDeleted: () => void) {
     this.#held = new HeldStream(row, parts, (isFull) => this.#mayDrop(isFull));
     this.backgroundCheck = new BackgroundCheck(this.#held, parts);
     this.#successorCheck = new SuccessorCheck(this.#held, parts);
     this.#parts = parts;
-    this.#removed = removed;
+    this.#removedStreams = removed;
     this.#onDeleted = onDeleted;
-    this.#entry = new StrictEntry(row.stream, parts);
+    this.#registryEntry = new StrictEntry(row.stream, parts);
     this.#waitsUntilMs = parts.clock.now() + partnerWaitMs;
   }
 
@@ -158,7 +158,7 @@ export class StreamReplica {
     const { history, isDamaged, isProven } = this.#held;
     return this.#leader === undefined
       ? { kind: 'holder', id, holder: replica, isDamaged, isProven, successor: this.#successor, ...history }
-      : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#leader.followerNames, ...history };
+      : { kind: 'home', id, isStrict: this.#entryIfStrict !== undefined, ...this.#leader.followerNames, ...history };
   }
 
   /**
@@ -182,7 +182,7 @@ export class StreamReplica {
         await this.#takeOver();
       } catch (error) {
         // The registry may have recorded this node although its response was lost. Keep the replica in that case, so
-        // that the next `look` continues.
+        // that the next `checkRole` continues.
         const isOutcomeUnknown = error instanceof ClusterError && classifyFailure({ code: error.code }) === 'unknown';
         if (!isOutcomeUnknown && this.row.terms.length === 0) await this.#delete();
         throw error;
@@ -190,21 +190,21 @@ export class StreamReplica {
     });
   }
 
-  /** Makes this node the leader of a stream that it has hosted without replication so far. `replace` stores the row. */
-  adopt(replace: (held: HeldStream) => Promise<void>): Promise<void> {
+  /** Makes this node the leader of a stream that it has hosted without replication so far. `storeRow` stores the row. */
+  adopt(storeRow: (held: HeldStream) => Promise<void>): Promise<void> {
     // Queue this outside `#enqueueStep`, because the log must not be opened before the row is replaced.
-    const replaced = this.#steps.then(() => replace(this.#held));
-    this.#steps = replaced.catch(() => void (this.#isEnded = true));
+    const rowStored = this.#steps.then(() => storeRow(this.#held));
+    this.#steps = rowStored.catch(() => void (this.#isEnded = true));
     const hosted = this.#enqueueStep(() => this.#takeOver()).catch((error: unknown) => {
-      // The next `look` retries the takeover.
+      // The next `checkRole` retries the takeover.
       if (!this.#isEnded && this.#leader === undefined) this.#parts.directory.withdraw(this.row.stream);
       throw error;
     });
-    return Promise.all([replaced, hosted]).then(() => undefined);
+    return Promise.all([rowStored, hosted]).then(() => undefined);
   }
 
   /** Compares the role of this node with the directory, and corrects it. Never rejects: the next call retries. */
-  async look(): Promise<void> {
+  async checkRole(): Promise<void> {
     this.#leader?.tick();
     const isRoleCorrect = this.#isRoleCorrect();
     if (isRoleCorrect) this.#endVacancy();
@@ -212,9 +212,11 @@ export class StreamReplica {
     this.#isCheckingRole = true;
     try {
       await this.#enqueueStep(() => this.#correctRole());
-      this.#lastReason = '';
+      this.#lastLoggedReason = '';
     } catch (error) {
-      if (!this.#isEnded) this.#lastReason = logDisagreement(this.row.stream, error, this.#lastReason, this.#parts);
+      if (!this.#isEnded) {
+        this.#lastLoggedReason = logDisagreement(this.row.stream, error, this.#lastLoggedReason, this.#parts);
+      }
     }
     this.#isCheckingRole = false;
   }
@@ -230,7 +232,7 @@ export class StreamReplica {
       // anew without knowing this older one, because that leader must step down.
       if (leaderInfo?.home !== leader || this.#held.isOlderThan(leaderInfo)) throw this.#createRefusalError();
       await this.#stepDown();
-      const prefetchedEntry = this.#strict?.readAhead();
+      const prefetchedEntry = this.#entryIfStrict?.readAhead();
       if (this.#held.hasMissingFiles || (await this.#align(leader, prefetchedEntry)) === undefined) {
         throw this.#createRefusalError();
       }
@@ -301,34 +303,34 @@ export class StreamReplica {
    */
   async isOrphan(): Promise<boolean> {
     const isStuck =
-      (await isDiskFull(this.#parts.readHeadroom)) || (await this.#strict?.isUnknown(this.row.id)) === true;
+      (await isDiskFull(this.#parts.readHeadroom)) || (await this.#entryIfStrict?.isUnknown(this.row.id)) === true;
     return isStuck && this.#parts.directory.find(this.row.stream)?.present !== true;
   }
 
   /**
-   * Deletes the stream on this node. Without a `note` from another node, also deletes its registry entry. It does not
+   * Deletes the stream on this node. Without a `tombstone` from another node, also deletes its registry entry. It does not
    * open the log, because the disk may refuse that.
    */
-  remove(note?: RemovalNote): Promise<void> {
-    return this.#serialize(async () => (this.#isRemoved ? undefined : this.#remove(note)));
+  remove(tombstone?: RemovalNote): Promise<void> {
+    return this.#serialize(async () => (this.#isRemoved ? undefined : this.#remove(tombstone)));
   }
 
   /** Handles a removal that this node has missed. Resolves with false if the stream continues, because it is in use. */
-  removeLate({ id, ...note }: Removal): Promise<boolean> {
+  removeLate({ id, ...tombstone }: Removal): Promise<boolean> {
     return this.#enqueueStep(async () => {
       if (id !== this.row.id) throw this.#createRefusalError();
-      await this.#removeUnlessInUse([note]);
+      await this.#removeUnlessInUse([tombstone]);
       if (this.#leader !== undefined) await this.#redefine(this.row.definition);
       return this.#isRemoved;
     });
   }
 
   /** Deletes a removed stream on this node. No other step may be running. */
-  discard(note?: RemovalNote): Promise<void> {
+  discard(tombstone?: RemovalNote): Promise<void> {
     this.#isEnded = this.#isRemoved = true;
     this.#endLeadership(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
     this.#onDeleted();
-    this.#removed.addForReplica(this.row, note);
+    this.#removedStreams.addForReplica(this.row, tombstone);
     return this.#parts.local.closed.delete(this.row.stream, this.#held.close());
   }
 
@@ -346,8 +348,8 @@ export class StreamReplica {
     await this.#held.close();
   }
 
-  get #strict(): StrictEntry | undefined {
-    return this.row.definition.strict === true ? this.#entry : undefined;
+  get #entryIfStrict(): StrictEntry | undefined {
+    return this.row.definition.strict === true ? this.#registryEntry : undefined;
   }
 
   /** Queues a step that needs the log, and opens the log first. Rejects if the replica has ended. */
@@ -373,23 +375,23 @@ export class StreamReplica {
     const { row } = this;
     const [wasStrict, isStrict] = [row.definition.strict === true, definition.strict === true];
     // Use the registry first, so that the stream stays unchanged if it is unreachable.
-    if (isStrict && !wasStrict) await this.#entry.listAlone(row);
-    else if (wasStrict && !(await this.#entry.isListed(row))) throw this.#createRefusalError();
+    if (isStrict && !wasStrict) await this.#registryEntry.listAlone(row);
+    else if (wasStrict && !(await this.#registryEntry.isListed(row))) throw this.#createRefusalError();
     await leader.drain(error);
     leader.stop(error);
     try {
       // A follower that misses the change must not take over.
-      if (wasStrict && !isStrict) await this.#entry.listAlone(row);
-      await this.#held.save({ definition, ...describeChange(row, definition) });
+      if (wasStrict && !isStrict) await this.#registryEntry.listAlone(row);
+      await this.#held.save({ definition, ...rowChangesForDefinition(row, definition) });
       await this.#takeOver();
     } catch (cause) {
       this.#endLeadership(error);
       throw cause;
     }
-    if (wasStrict && !isStrict) await this.#entry.delete(row.id);
+    if (wasStrict && !isStrict) await this.#registryEntry.delete(row.id);
   }
 
-  /** True if the role of this node matches the directory, so that `look` has nothing to do. */
+  /** True if the role of this node matches the directory, so that `checkRole` has nothing to do. */
   #isRoleCorrect(): boolean {
     const { self, directory } = this.#parts;
     const leaderInfo = directory.find(this.row.stream);
@@ -412,20 +414,20 @@ export class StreamReplica {
     if (this.#leader !== undefined) this.#successor = await this.#leader.prepareHandover();
     await this.#stepDown();
     const leaderInfo = this.#parts.directory.find(this.row.stream);
-    const isOlder = leaderInfo?.present === true && this.#held.isOlderThan(leaderInfo);
+    const hasOlderStream = leaderInfo?.present === true && this.#held.isOlderThan(leaderInfo);
     // Run an election if the stream has no online leader, or if the announced one must step down: its stream is
     // unreplicated (no `term`), younger than the local one, or not yet strict.
     if (
       leaderInfo?.present !== true ||
       leaderInfo.term === undefined ||
-      isOlder ||
-      (await this.#outranks(leaderInfo))
+      hasOlderStream ||
+      (await this.#hasLeaderMissedStrict(leaderInfo))
     ) {
-      await this.#runElection(isOlder);
+      await this.#runElection(hasOlderStream);
       return;
     }
     if (this.#shouldDepose(leaderInfo)) {
-      if (await this.#entry.isListed(this.row)) await this.#runElection(false, leaderInfo.home);
+      if (await this.#registryEntry.isListed(this.row)) await this.#runElection(false, leaderInfo.home);
       return;
     }
     this.#endVacancy();
@@ -451,33 +453,34 @@ export class StreamReplica {
   }
 
   /**
-   * Runs the election, and takes over if this node wins. `isOlder` is true if the announced leader has a younger stream
+   * Runs the election, and takes over if this node wins. `hasOlderStream` is true if the announced leader has a younger stream
    * of the same name. `unresponsive` names a leader that is being deposed, and is not queried.
    */
-  async #runElection(isOlder: boolean, unresponsive?: string): Promise<void> {
+  async #runElection(hasOlderStream: boolean, unresponsive?: string): Promise<void> {
     const { clock } = this.#parts;
-    const prefetchedEntry = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
+    const prefetchedEntry = this.#vacantSinceMs === undefined ? this.#entryIfStrict?.readAhead() : undefined;
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
     const others = await queryOtherReplicas(this.row, this.#candidate, this.#parts, unresponsive);
-    this.#entry.clearWarningIfOutdated(others);
+    this.#registryEntry.clearWarningIfOutdated(others);
     if (others.removals.length > 0) return this.#removeUnlessInUse(selectBestTombstones(others.removals, this.row));
     // For a limited time after the stream has lost its leader, wait for missing responses and let a higher-ranked
     // replica go first. The time is shorter for a strict stream if this replica `isProven`: it has had every confirmed
     // record at some time since its start, so its disk is not an old backup.
     const { isProven, stoppedRun, history } = this.#held;
-    const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? deferMs : partnerWaitMs);
-    if (!isNextLeader(this.#standing, others, isPatient, this.#parts.logger)) return;
-    const awaitsEntered = clock.now() < sinceMs + registeredLeaderWaitMs;
+    const defersToHigherRanked =
+      clock.now() < sinceMs + (isProven && this.#entryIfStrict !== undefined ? deferMs : partnerWaitMs);
+    if (!isNextLeader(this.#standing, others, defersToHigherRanked, this.#parts.logger)) return;
+    const awaitsRegisteredLeader = clock.now() < sinceMs + registeredLeaderWaitMs;
     try {
       await this.#takeOver({
         others,
-        isOlder,
-        isPatient,
-        awaitsRegisteredLeader: awaitsEntered,
+        hasOlderStream,
+        defersToHigherRanked,
+        awaitsRegisteredLeader: awaitsRegisteredLeader,
         isProven,
         stoppedRun,
         history,
-        found: prefetchedEntry,
+        prefetchedEntry: prefetchedEntry,
       });
     } catch (error) {
       // If the takeover failed on this node's disk, report the disk as failed, so that the other replicas stop waiting
@@ -492,8 +495,8 @@ export class StreamReplica {
    * True if the announced leader has missed that the stream became strict. That leader must step down, so that records
    * keep their sequences.
    */
-  async #outranks({ definition }: StreamPlace): Promise<boolean> {
-    return definition.strict !== true && (await this.#strict?.isListed(this.row)) === true;
+  async #hasLeaderMissedStrict({ definition }: StreamPlace): Promise<boolean> {
+    return definition.strict !== true && (await this.#entryIfStrict?.isListed(this.row)) === true;
   }
 
   /**
@@ -530,13 +533,13 @@ export class StreamReplica {
    * Begins a new term with this node as the leader. `succession` is the outcome of the election, if there was one. For
    * a strict stream, it does nothing if the registry entry makes this node defer to another replica.
    */
-  async #takeOver(succession?: Succession): Promise<void> {
+  async #takeOver(succession?: ElectionResult): Promise<void> {
     invariant(this.#leader?.confirmations.isEnded !== false, 'that a leadership ends before the next one begins');
     const { self, newId, logger } = this.#parts;
     const held = this.#held;
     this.#session = undefined;
     const id = newId();
-    const strict = this.#strict;
+    const strict = this.#entryIfStrict;
     const admission = await strict?.takeOver(this.row, id, succession);
     if (strict !== undefined && admission === undefined) return;
     const number = admission?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
@@ -555,7 +558,7 @@ export class StreamReplica {
     this.#endVacancy();
     // oxlint-disable-next-line typescript/no-unnecessary-condition -- the compiler ignores what can run during the awaits
     invariant(this.#session === undefined, 'no session of an earlier leader after a takeover');
-    this.#leader = new ReplicatedLeader(held, term, this.#strict, this.#parts);
+    this.#leader = new ReplicatedLeader(held, term, this.#entryIfStrict, this.#parts);
     await this.#leader.start(this.#standby);
     logger.info('this node is the leader of a stream now', { stream: this.row.stream, term: number });
   }
@@ -581,7 +584,7 @@ export class StreamReplica {
     const leader = this.#leader;
     this.#leader = undefined;
     this.#standby?.stop();
-    this.#entry.clearWarning();
+    this.#registryEntry.clearWarning();
     leader?.stop(error);
     if (leader !== undefined) this.#parts.directory.withdraw(this.row.stream);
   }
@@ -593,12 +596,14 @@ export class StreamReplica {
   async #align(leader: string, prefetchedEntry?: Promise<FoundEntry>): Promise<LeaderStatus | undefined> {
     const status = await this.#parts.peer(leader).status(this.#held.statusRequest);
     if (status.kind === 'removed') await this.#removeUnlessInUse([status]);
-    if (status.kind !== 'home' || this.#removed.notifyIfRemoved(leader, this.row.stream, status.id)) return undefined;
+    if (status.kind !== 'home' || this.#removedStreams.notifyIfRemoved(leader, this.row.stream, status.id)) {
+      return undefined;
+    }
     // The registry must name the leader of a strict stream. Refuse a leader that has missed the change to strict, if
     // the registry lists this replica.
-    if (status.isStrict !== false) await this.#strict?.checkLeader(leader, status.terms, prefetchedEntry);
-    else if ((await this.#strict?.isListed(this.row)) === true) throw this.#createRefusalError();
-    this.#entry.clearWarning();
+    if (status.isStrict !== false) await this.#entryIfStrict?.checkLeader(leader, status.terms, prefetchedEntry);
+    else if ((await this.#entryIfStrict?.isListed(this.row)) === true) throw this.#createRefusalError();
+    this.#registryEntry.clearWarning();
     this.#held.wasLeader = false;
     const { history } = this.#held;
     // The fork is the first sequence at which the two logs differ. Local records from there on must be discarded.
@@ -611,7 +616,7 @@ export class StreamReplica {
       status,
       fork,
       own: this.#candidate,
-      strict: this.#strict,
+      strict: this.#entryIfStrict,
       checkOpen: this.#checkOpen,
     };
     if (await discardTail(this.#held, handover, this.#parts)) return status;
@@ -623,19 +628,23 @@ export class StreamReplica {
     if (this.#isEnded) throw this.#createRefusalError();
   };
 
-  async #removeUnlessInUse(notes: readonly RemovalNote[]): Promise<void> {
+  async #removeUnlessInUse(tombstones: readonly RemovalNote[]): Promise<void> {
     this.#checkOpen();
-    if (!(await this.#removed.keepIfInUse(this.#held, notes, this.#leader !== undefined))) await this.#remove(notes[0]);
+    if (!(await this.#removedStreams.keepIfInUse(this.#held, tombstones, this.#leader !== undefined))) {
+      await this.#remove(tombstones[0]);
+    }
   }
 
-  async #remove(note?: RemovalNote): Promise<void> {
+  async #remove(tombstone?: RemovalNote): Promise<void> {
     this.#checkOpen();
-    const isInitiator = note === undefined;
+    const isInitiator = tombstone === undefined;
     // The registry entry is deleted by the node that starts the removal, and by a node that the entry names as the
     // leader. That includes a replica that wrote its name there (`hasRegistered`), and then failed to take over because
     // its disk was full.
-    if (isInitiator || this.#entry.hasRegistered || this.#leader !== undefined) await this.#strict?.delete(this.row.id);
-    await this.discard(note);
+    if (isInitiator || this.#registryEntry.hasRegistered || this.#leader !== undefined) {
+      await this.#entryIfStrict?.delete(this.row.id);
+    }
+    await this.discard(tombstone);
   }
 
   /** Deletes the local replica. The stream continues on other nodes. */

@@ -62,7 +62,7 @@ interface NamedReplica {
 }
 
 /** The inputs of the decision whether this node may take over from another leader. */
-export interface Succession {
+export interface ElectionResult {
   /**
    * The responses of the other nodes. `ids` are the replicas that they reported (`undefined` for an earlier release),
    * and `ahead` those with more records. `missing` are the nodes that may have all confirmed records but reported no
@@ -71,7 +71,7 @@ export interface Succession {
    */
   readonly others: OtherReplicas;
   /** True if the current leader has a younger stream of the same name. */
-  readonly isOlder: boolean;
+  readonly hasOlderStream: boolean;
   /** The terms and the end of this node's log. */
   readonly history: TermHistory;
   /**
@@ -82,11 +82,11 @@ export interface Succession {
   /** The id of the run that last stopped gracefully, if the disk has lost nothing since. */
   readonly stoppedRun: string | undefined;
   /** True while this node still defers to a higher-ranked replica that has no more records than itself. */
-  readonly isPatient: boolean;
+  readonly defersToHigherRanked: boolean;
   /** True while this node still waits for a replica that has registered itself as the leader to start. */
   readonly awaitsRegisteredLeader: boolean;
   /** The entry from `StrictEntry.readAhead`. The write fails if the entry has changed since. */
-  readonly found: Promise<FoundEntry> | undefined;
+  readonly prefetchedEntry: Promise<FoundEntry> | undefined;
 }
 
 /** The result of registering a node as the leader of a strict stream. */
@@ -140,31 +140,31 @@ export class StrictEntry {
 
   /**
    * Registers this node as the leader. Resolves with `undefined` if it must defer to another replica, and rejects if it
-   * may be missing confirmed records. `election` is absent if no election was held.
+   * may be missing confirmed records. `rawElection` is absent if no election was held.
    */
-  async takeOver(row: HeldRow, term: string, election?: Succession): Promise<Admission | undefined> {
+  async takeOver(row: HeldRow, termId: string, rawElection?: ElectionResult): Promise<Admission | undefined> {
     const { id, holder: replica, terms } = row;
     const { self, clock } = this.#parts;
-    const { entry: found, revision } = await this.#readFor(election);
+    const { entry: found, revision } = await this.#readFor(rawElection);
     // Ignore the entry of a younger stream of the same name, because the older stream wins.
-    const entry = found?.id !== id && election?.isOlder === true ? undefined : found;
-    const succession = election && proveByGracefulStop(row, entry, election);
+    const entry = found?.id !== id && rawElection?.hasOlderStream === true ? undefined : found;
+    const succession = rawElection && proveByGracefulStop(row, entry, rawElection);
     if (succession !== undefined && this.#mustDefer(row, entry, succession)) return undefined;
-    const lost = await this.#checkRecords(row, entry, succession);
+    const lostNodes = await this.#checkRecords(row, entry, succession);
     const lastTermNumber = terms.at(-1)?.number ?? 0;
-    const isListed = entry?.holders.includes(replica) === true && lost.length === 0;
-    assertListed(replica, entry, succession, lost);
+    const isListed = entry?.holders.includes(replica) === true && lostNodes.length === 0;
+    assertListed(replica, entry, succession, lostNodes);
     // Keep the list if it includes this replica. Otherwise start a new one with only this replica.
     const { holders: replicas, nodes, runs } = isListed ? entry : toList([{ name: self, holder: replica }]);
     const list = { holders: replicas, nodes, runs };
     const base = entry === undefined ? lastTermNumber : (entry.base ?? 0);
-    const isLargeCluster = this.#findLargeCluster(found);
-    const newEntry: Entry = { format: 1, id, home: self, term, ...list, base, isIdle: true, isLargeCluster };
+    const isLargeCluster = this.#computeIsLargeCluster(found);
+    const newEntry: Entry = { format: 1, id, home: self, term: termId, ...list, base, isIdle: true, isLargeCluster };
     const untilMs = clock.now() + entryCacheMs;
     const newRevision = await this.#write(newEntry, revision);
     this.#registered = { entry: newEntry, revision: newRevision, untilMs };
     this.clearWarning();
-    const isDoubtful = this.#reportPossibleLoss(lost, entry, succession);
+    const isDoubtful = this.#reportPossibleLoss(lostNodes, entry, succession);
     return { number: Math.max(base + newRevision, lastTermNumber + 1), isDoubtful };
   }
 
@@ -236,18 +236,18 @@ export class StrictEntry {
   }
 
   /** Replaces the list of in-sync replicas. Returns false if another node has taken over. */
-  async list(term: string, replicas: readonly NamedReplica[]): Promise<boolean> {
+  async listInSync(term: string, replicas: readonly NamedReplica[]): Promise<boolean> {
     const registered = this.#registered;
     this.#registered = undefined;
     const isFresh = registered?.entry.term === term && this.#parts.clock.now() < registered.untilMs;
     const { entry, revision } = isFresh ? registered : await this.#read();
     if (entry?.term !== term) return false;
-    const isLargeCluster = this.#findLargeCluster(entry);
+    const isLargeCluster = this.#computeIsLargeCluster(entry);
     try {
       await this.#write({ ...entry, ...toList(replicas), isIdle: undefined, isLargeCluster }, revision);
     } catch (error) {
       // The cached entry was outdated, so retry with a read.
-      if (isFresh && readField(error, 'code') === 'conflict') return this.list(term, replicas);
+      if (isFresh && readField(error, 'code') === 'conflict') return this.listInSync(term, replicas);
       throw error;
     }
     return true;
@@ -263,7 +263,7 @@ export class StrictEntry {
   async refresh(term: string): Promise<boolean> {
     const { entry, revision } = await this.#read();
     if (entry?.term !== term) return false;
-    const isLargeCluster = this.#findLargeCluster(entry);
+    const isLargeCluster = this.#computeIsLargeCluster(entry);
     if (isLargeCluster !== entry.isLargeCluster) await this.#write({ ...entry, isLargeCluster }, revision);
     return true;
   }
@@ -287,8 +287,8 @@ export class StrictEntry {
     if (entry?.id === id) await this.#parts.registry.delete(this.#path, { ifRevision: revision });
   }
 
-  #mustDefer(row: HeldRow, entry: Entry | undefined, succession: Succession): boolean {
-    return mustYield(row, entry, succession) || this.#isLeaderStarting(row, entry, succession);
+  #mustDefer(row: HeldRow, entry: Entry | undefined, election: ElectionResult): boolean {
+    return mustYield(row, entry, election) || this.#isLeaderStarting(row, entry, election);
   }
 
   /**
@@ -298,7 +298,7 @@ export class StrictEntry {
   #isLeaderStarting(
     { terms }: HeldRow,
     entry: Entry | undefined,
-    { others, awaitsRegisteredLeader }: Succession,
+    { others, awaitsRegisteredLeader }: ElectionResult,
   ): boolean {
     if (!awaitsRegisteredLeader || entry?.isIdle !== true || terms.some(({ id }) => id === entry.term)) return false;
     // The new leader does not respond while it opens its log.
@@ -310,15 +310,15 @@ export class StrictEntry {
    * Throws if this node may be missing confirmed records, unless only nodes that are declared lost can have them.
    * Returns those nodes.
    */
-  async #checkRecords(row: HeldRow, entry: Entry | undefined, succession?: Succession): Promise<readonly string[]> {
+  async #checkRecords(row: HeldRow, entry: Entry | undefined, election?: ElectionResult): Promise<readonly string[]> {
     if (entry === undefined && row.terms.length === 0) return [];
-    if (succession === undefined) return this.#checkWithoutElection(row, entry);
-    const { others } = succession;
+    if (election === undefined) return this.#checkWithoutElection(row, entry);
+    const { others } = election;
     if (entry === undefined && !others.hasAllResponses) throw this.#refusal('not all nodes answer');
     const isUnlisted = entry !== undefined && !entry.holders.includes(row.holder);
     if (isUnlisted && entry.holders.some((one) => others.ids.includes(one))) throw this.#unlistedError(entry);
     const awaited =
-      entry === undefined ? this.#findAwaitedWithoutEntry(others) : this.#findAwaited(row, entry, succession);
+      entry === undefined ? this.#findAwaitedWithoutEntry(others) : this.#findAwaited(row, entry, election);
     if (awaited.length === 0 && !isUnlisted) return [];
     const lost = await findLost(this.#parts.registry, awaited);
     if (lost.length > 0 && lost.length === awaited.length && !hasHigherRanked(row, entry, others)) return lost;
@@ -376,23 +376,29 @@ export class StrictEntry {
   #findAwaited(
     { holder: replica }: HeldRow,
     entry: Entry,
-    { others, history, isProven }: Succession,
+    { others, history, isProven }: ElectionResult,
   ): readonly string[] {
-    const listed = entry.holders.filter((one) => one !== replica);
-    const named = listed.flatMap((one) => entry.nodes?.[one] ?? []);
+    const otherListedIds = entry.holders.filter((one) => one !== replica);
+    const otherListedNodes = otherListedIds.flatMap((one) => entry.nodes?.[one] ?? []);
     // An entry of an earlier release has no node names, so use its leader and the nodes from the local terms.
-    const nodes = named.length === listed.length ? named : [...new Set([entry.home, ...others.missing])];
+    const nodes =
+      otherListedNodes.length === otherListedIds.length
+        ? otherListedNodes
+        : [...new Set([entry.home, ...others.missing])];
     if (!entry.holders.includes(replica)) return nodes;
     // While `isIdle` is set, the leader that the entry names has acknowledged nothing. So a replica that has all
     // records up to the start of that leader's term has every confirmed record.
-    const hasAll = isProven || (entry.isIdle === true && reachedTerms(history).some(({ id }) => id === entry.term));
+    const hasAllConfirmed =
+      isProven || (entry.isIdle === true && reachedTerms(history).some(({ id }) => id === entry.term));
     // A replica of an earlier release reports no id, and is trusted.
-    if (hasAll || others.ids.includes(undefined) || listed.some((id) => others.proven.includes(id))) return [];
+    if (hasAllConfirmed || others.ids.includes(undefined) || otherListedIds.some((id) => others.proven.includes(id))) {
+      return [];
+    }
     // A node that responds without its replica has lost its disk, so it is not awaited.
     const unavailable = nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
-    const reported = listed.filter((id) => others.ids.includes(id));
-    if (reported.length === 0) return unavailable;
-    if (reported.length === listed.length || entry.isLargeCluster !== true) return [];
+    const respondingIds = otherListedIds.filter((id) => others.ids.includes(id));
+    if (respondingIds.length === 0) return unavailable;
+    if (respondingIds.length === otherListedIds.length || entry.isLargeCluster !== true) return [];
     // Two of the three replicas have responded, and both could be restored from backups, so wait for the third. The
     // exception is a third node that responds that its disk is failing. That is already one of the two failures that
     // the cluster must survive, so at most one of the other two is restored.
@@ -400,7 +406,7 @@ export class StrictEntry {
   }
 
   /** The value of `Entry.isLargeCluster` for the next write. */
-  #findLargeCluster(entry: Entry | undefined): true | undefined {
+  #computeIsLargeCluster(entry: Entry | undefined): true | undefined {
     return this.#parts.dataNodes().length + 1 >= largeClusterNodes ? true : entry?.isLargeCluster;
   }
 
@@ -419,21 +425,21 @@ export class StrictEntry {
     const message = `Strict stream ${this.#stream} has no leader, because node ${nodes} may have records that node ${self} lacks.`;
     const entry: Entry = { format: 1, id, home: self, term: '', holders: [replica] };
     const isOfflineOrWorking = (node: string): boolean => offline.includes(node) || others.working.includes(node);
-    const isBest = awaited.every(isOfflineOrWorking) && others.ahead.length === 0;
+    const isBestAvailable = awaited.every(isOfflineOrWorking) && others.ahead.length === 0;
     const overrideAdvice = ` To continue with the records of ${self} for this stream alone, and discard any others: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
     const advice =
       offline.length === 0
         ? `Node ${nodes} runs, but does not show its replica. Let it finish its start, and check its disk and its data directory. If its records are gone for good, stop it and ask again.`
         : `Start ${nodes} with the old data directory. Declare a node lost only if its directory is gone, and the best replica that is left continues: ` +
           `scalebus lose ${offline.join('; scalebus lose ')}.`;
-    const remedy = isBest ? advice + overrideAdvice : advice;
+    const remedy = isBestAvailable ? advice + overrideAdvice : advice;
     this.#reportedIds = others.ids.join();
     this.#clearWarning = concerns.raise({ kind: 'stopped', subject: `stream ${this.#stream}`, message, remedy });
     return new ClusterError('unavailable', `${message} ${remedy}`);
   }
 
-  #reportDiscarded(lost: readonly string[], succession: Succession | undefined): void {
-    const next = succession?.history.next ?? 1;
+  #reportDiscarded(lost: readonly string[], election: ElectionResult | undefined): void {
+    const next = election?.history.next ?? 1;
     const { concerns, self, logger } = this.#parts;
     logger.error('a strict stream continues without nodes that are declared lost', {
       stream: this.#stream,
@@ -449,13 +455,17 @@ export class StrictEntry {
   }
 
   /** Raises a warning and returns true if an offline node may have more confirmed records. */
-  #reportPossibleLoss(lost: readonly string[], entry: Entry | undefined, succession: Succession | undefined): boolean {
+  #reportPossibleLoss(
+    lost: readonly string[],
+    entry: Entry | undefined,
+    election: ElectionResult | undefined,
+  ): boolean {
     if (lost.length > 0) {
-      this.#reportDiscarded(lost, succession);
+      this.#reportDiscarded(lost, election);
       return true;
     }
-    if (entry !== undefined || succession === undefined) return false;
-    const { others, history } = succession;
+    if (entry !== undefined || election === undefined) return false;
+    const { others, history } = election;
     if (others.hasPartner || others.missing.length === 0) return false;
     const { concerns, self } = this.#parts;
     concerns.raise({
@@ -467,8 +477,8 @@ export class StrictEntry {
     return true;
   }
 
-  #readFor(succession: Succession | undefined): Promise<FoundEntry> {
-    return succession?.found ?? this.#read();
+  #readFor(election: ElectionResult | undefined): Promise<FoundEntry> {
+    return election?.prefetchedEntry ?? this.#read();
   }
 
   async #read(): Promise<FoundEntry> {
@@ -535,11 +545,11 @@ function pathOf(stream: string): string {
 function proveByGracefulStop(
   { holder: replica }: HeldRow,
   entry: Entry | undefined,
-  succession: Succession,
-): Succession {
-  const { stoppedRun } = succession;
+  election: ElectionResult,
+): ElectionResult {
+  const { stoppedRun } = election;
   const isIntact = stoppedRun !== undefined && entry?.runs?.[replica] === stoppedRun;
-  return isIntact ? { ...succession, isProven: true } : succession;
+  return isIntact ? { ...election, isProven: true } : election;
 }
 
 /**
@@ -547,11 +557,15 @@ function proveByGracefulStop(
  * records for as long as it is not proven itself. To a listed replica that merely ranks higher, it yields only for a
  * limited time, because that replica may be unable to reach the registry.
  */
-function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven, isPatient }: Succession): boolean {
+function mustYield(
+  { id }: HeldRow,
+  entry: Entry | undefined,
+  { others, isProven, defersToHigherRanked }: ElectionResult,
+): boolean {
   if (entry?.id !== id) return entry === undefined && others.higherRanked.length > 0;
   // A replica of an earlier release reports no id, and counts as listed.
   const isListed = (replica: string | undefined): boolean => replica === undefined || entry.holders.includes(replica);
-  if (isPatient && others.higherRanked.some(({ holder: replica }) => isListed(replica))) return true;
+  if (defersToHigherRanked && others.higherRanked.some(({ holder: replica }) => isListed(replica))) return true;
   return !isProven && others.ahead.some((replica) => replica !== undefined && isListed(replica));
 }
 
@@ -580,9 +594,9 @@ function isEntry(entry: unknown): entry is Entry {
 function assertListed(
   replica: string,
   entry: Entry | undefined,
-  succession: Succession | undefined,
+  election: ElectionResult | undefined,
   lost: readonly string[],
 ): void {
-  if (entry === undefined || succession === undefined || lost.length > 0) return;
+  if (entry === undefined || election === undefined || lost.length > 0) return;
   invariant(entry.holders.includes(replica), 'a listed successor, unless replicas are declared lost');
 }

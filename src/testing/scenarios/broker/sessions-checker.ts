@@ -8,14 +8,14 @@ export interface SentMessage {
   readonly payload: string;
   readonly qos: 1 | 2;
   /** Equal for messages with the same publisher, topic and QoS, which must stay in order. */
-  readonly line: string;
+  readonly orderingKey: string;
   /** True if the message must arrive. */
-  readonly isPromised: boolean;
+  readonly mustArrive: boolean;
 }
 
-/** The guarantees to check in addition to arrival: no duplicates (`isOnce`, which only applies to QoS 2), and order. */
+/** The guarantees to check in addition to arrival: no duplicates (`isExactlyOnce`, which only applies to QoS 2), and order. */
 export interface DeliveryGuarantees {
-  readonly isOnce: boolean;
+  readonly isExactlyOnce: boolean;
   readonly isOrdered: boolean;
 }
 
@@ -34,19 +34,19 @@ export function findDeliveryViolations(
     .filter((payload) => !sentPayloads.has(payload))
     .map((payload) => `${receiver} got ${payload}, which was not for it`);
   const lastIndexByKey = new Map<string, number>();
-  for (const { payload, qos, line, isPromised } of sent) {
+  for (const { payload, qos, orderingKey, mustArrive: isPromised } of sent) {
     const at = received.indexOf(payload);
     if (at < 0) {
       if (isPromised) violations.push(`${receiver} did not get ${payload}`);
       continue;
     }
-    if (guarantees.isOnce && qos === 2 && received.lastIndexOf(payload) !== at) {
+    if (guarantees.isExactlyOnce && qos === 2 && received.lastIndexOf(payload) !== at) {
       violations.push(`${receiver} got ${payload} twice`);
     }
-    if (guarantees.isOrdered && at < (lastIndexByKey.get(line) ?? 0)) {
+    if (guarantees.isOrdered && at < (lastIndexByKey.get(orderingKey) ?? 0)) {
       violations.push(`${receiver} got ${payload} too early`);
     }
-    lastIndexByKey.set(line, at);
+    lastIndexByKey.set(orderingKey, at);
   }
   return violations;
 }
@@ -61,13 +61,15 @@ export function findRetainedViolations(
   received: readonly string[],
   hasFullGuarantees: boolean,
 ): string[] {
-  if (received.length === 0) return sent.some(({ isPromised }) => isPromised) ? ['the retained message is lost'] : [];
+  if (received.length === 0) {
+    return sent.some(({ mustArrive: isPromised }) => isPromised) ? ['the retained message is lost'] : [];
+  }
   // Only QoS 2 is checked, because a redelivery at QoS 1 may restore an older message.
   const retained = sent.find(({ payload, qos }) => payload === received.at(-1) && qos === 2);
   if (
     !hasFullGuarantees ||
     retained === undefined ||
-    sent.findLast(({ line }) => line === retained.line) === retained
+    sent.findLast(({ orderingKey: line }) => line === retained.orderingKey) === retained
   ) {
     return [];
   }
@@ -93,12 +95,12 @@ export function findWillViolations(received: readonly string[], admitted: Readon
 /** The clients at the end of a run. */
 export interface ClientsAtEnd {
   /** Clients that share one id. */
-  readonly twins: readonly { readonly state: string }[];
+  readonly sameIdClients: readonly { readonly state: string }[];
   /**
    * Clients with a persistent session. `newSessionCount` counts the connections for which the broker had no session,
    * which may happen only at the first one.
    */
-  readonly roamers: readonly { readonly clientId: string; readonly newSessionCount: number }[];
+  readonly persistentClients: readonly { readonly clientId: string; readonly newSessionCount: number }[];
   /** Clients whose will payload is the name of their node. */
   readonly devices: readonly { readonly node: string; readonly state: string }[];
   /** The wills that were published. */
@@ -111,7 +113,7 @@ export interface ClientsAtEnd {
  * clients apply.
  */
 export function findClientViolations(
-  { twins, roamers, devices, wills }: ClientsAtEnd,
+  { sameIdClients: twins, persistentClients: roamers, devices, wills }: ClientsAtEnd,
   hasFullGuarantees: boolean,
 ): string[] {
   const violations = devices.flatMap(({ node, state }) => {

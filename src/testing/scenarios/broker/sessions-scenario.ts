@@ -45,9 +45,9 @@ const failures = [
 ] as const;
 const topics = ['data/plain', 'data/retained', 'work/item', '$p2p/direct/note'] as const;
 
-interface Published extends Omit<SentMessage, 'isPromised'> {
+interface Published extends Omit<SentMessage, 'mustArrive'> {
   readonly topic: string;
-  readonly by: SimMqttClient;
+  readonly publisher: SimMqttClient;
 }
 
 /**
@@ -70,15 +70,15 @@ class SessionsRun {
   /** The members of one shared subscription. */
   readonly #workers: readonly SimMqttClient[];
   /** The receiver of the point-to-point (`$p2p`) messages. */
-  readonly #direct: SimMqttClient;
+  readonly #p2pReceiver: SimMqttClient;
   readonly #willReader: SimMqttClient;
-  /** The clients with persistent sessions: publishers, readers, workers, `#direct` and `#willReader`. */
-  readonly #roamers: readonly SimMqttClient[];
+  /** The clients with persistent sessions: publishers, readers, workers, `#p2pReceiver` and `#willReader`. */
+  readonly #persistentClients: readonly SimMqttClient[];
   /** Two clients with one id. */
-  readonly #twins: readonly SimMqttClient[];
+  readonly #sameIdClients: readonly SimMqttClient[];
   /** One client with a will on each node. These clients never reconnect. */
   readonly #devices: readonly SimMqttClient[];
-  readonly #order: OrderClients;
+  readonly #orderClients: OrderClients;
   readonly #published: Published[] = [];
   /**
    * Messages that were published before a partition ended, and were not acknowledged before it began. They may be lost
@@ -86,19 +86,24 @@ class SessionsRun {
    */
   readonly #uncertain = new Set<Published>();
   /** Number of times that a client was chosen to disconnect or reconnect. */
-  #moves = 0;
+  #reconnectCount = 0;
 
   constructor(seed: number) {
     this.#failure = failures[seed % failures.length] ?? 'kill';
     const hasData = this.#failure === 'power' || this.#failure === 'staggered' || seed % 5 === 0;
     this.#isReplicated = seed % 4 === 2;
-    const plain = hasData ? { data: '/data' } : {};
-    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, this.#isReplicated ? withReplication(names) : plain);
+    const unreplicatedOptions = hasData ? { data: '/data' } : {};
+    this.#brokers = new SimBrokers(
+      seed,
+      names,
+      { slots: 4 },
+      this.#isReplicated ? withReplication(names) : unreplicatedOptions,
+    );
     this.#cluster = this.#brokers.cluster;
     this.#random = this.#cluster.simulator.random.fork('sessions');
     // Further clients with their own checks: a will precedes the messages of its client's next connection, and a new
     // subscriber misses no change of a retained message.
-    this.#order = new OrderClients(this.#cluster, seed);
+    this.#orderClients = new OrderClients(this.#cluster, seed);
     // The brokers hash client ids into slots, each owned by one node. With the seed in the ids, the owners differ
     // between runs.
     const create = (name: string, options: Partial<SimClientOptions> = {}): SimMqttClient =>
@@ -110,10 +115,16 @@ class SessionsRun {
     this.#publishers = [create('p1'), create('p2')];
     this.#readers = [create('r1', { filters: ['data/#'] }), create('r2', { filters: ['data/+', '+/plain'] })];
     this.#workers = ['w1', 'w2'].map((name) => create(name, { filters: ['$share/g/work/#'] }));
-    this.#direct = create('direct', { clientId: 'direct' });
+    this.#p2pReceiver = create('direct', { clientId: 'direct' });
     this.#willReader = create('wills', { filters: ['will'] });
-    this.#roamers = [...this.#publishers, ...this.#readers, ...this.#workers, this.#direct, this.#willReader];
-    this.#twins = [create('twin', { clean: true }), create('twin', { clean: seed % 3 > 0 })];
+    this.#persistentClients = [
+      ...this.#publishers,
+      ...this.#readers,
+      ...this.#workers,
+      this.#p2pReceiver,
+      this.#willReader,
+    ];
+    this.#sameIdClients = [create('twin', { clean: true }), create('twin', { clean: seed % 3 > 0 })];
     this.#devices = names.map((name) =>
       create(`on-${name}`, { clean: true, will: { topic: 'will', payload: name, qos: 2, retain: false } }),
     );
@@ -124,7 +135,7 @@ class SessionsRun {
     await this.#brokers.startAll();
     if (this.#isReplicated) await this.#defineStream();
     for (const [at, device] of this.#devices.entries()) device.connect(names[at] ?? '');
-    await this.#order.connect();
+    await this.#orderClients.connect();
     await this.#drainClients();
     await this.#injectFailure();
     await this.#brokers.untilStable();
@@ -132,23 +143,25 @@ class SessionsRun {
     await cluster.pass(1200);
     await this.#drainClients();
     // A new subscriber, which receives the retained message.
-    const late = new SimMqttClient(cluster, { clientId: 'late', clean: true, filters: ['+/retained'] });
-    late.connect(this.#anyNode());
+    const lateSubscriber = new SimMqttClient(cluster, { clientId: 'late', clean: true, filters: ['+/retained'] });
+    lateSubscriber.connect(this.#anyNode());
     await cluster.pass(400);
     // Wait longer before reporting, in case delivery is only slow.
-    if (this.#findViolations(late).length > 0) await cluster.pass(20_000);
-    const faults = [...this.#findViolations(late), ...(await this.#order.findViolations())];
-    if (['stop', 'kill', 'two-kills'].includes(this.#failure)) faults.push(...this.#order.findWillViolations());
-    if (this.#isReplicated) faults.push(...(await cluster.settle(this.#findStreamViolations())));
+    if (this.#findViolations(lateSubscriber).length > 0) await cluster.pass(20_000);
+    const violations = [...this.#findViolations(lateSubscriber), ...(await this.#orderClients.findViolations())];
+    if (['stop', 'kill', 'two-kills'].includes(this.#failure)) {
+      violations.push(...this.#orderClients.findWillViolations());
+    }
+    if (this.#isReplicated) violations.push(...(await cluster.settle(this.#findStreamViolations())));
     const counts = {
       [this.#failure]: 1,
       'with copies': Number(this.#isReplicated),
       published: this.#published.length,
-      received: this.#roamers.reduce((sum, { messages }) => sum + messages.length, 0),
+      received: this.#persistentClients.reduce((sum, { messages }) => sum + messages.length, 0),
       wills: this.#willReader.messages.length,
-      moves: this.#moves,
+      moves: this.#reconnectCount,
     };
-    return toOutcome(cluster.simulator, faults, counts);
+    return toOutcome(cluster.simulator, violations, counts);
   }
 
   async #defineStream(): Promise<void> {
@@ -171,8 +184,13 @@ class SessionsRun {
     }
     const sent = this.#published
       .filter(({ topic }) => topic.startsWith('data/'))
-      .map(({ payload, qos, line, by }) => ({ payload, qos, line, isPromised: by.acknowledged.has(payload) }));
-    return findDeliveryViolations('the stream', sent, received, { isOnce: true, isOrdered: false });
+      .map(({ payload, qos, orderingKey: line, publisher: by }) => ({
+        payload,
+        qos,
+        orderingKey: line,
+        mustArrive: by.acknowledged.has(payload),
+      }));
+    return findDeliveryViolations('the stream', sent, received, { isExactlyOnce: true, isOrdered: false });
   }
 
   async #injectFailure(): Promise<void> {
@@ -235,7 +253,9 @@ class SessionsRun {
 
   async #partition(victim: string): Promise<void> {
     const { faults } = this.#cluster.network;
-    const acknowledgedBefore = new Set(this.#published.filter(({ by, payload }) => by.acknowledged.has(payload)));
+    const acknowledgedBefore = new Set(
+      this.#published.filter(({ publisher: by, payload }) => by.acknowledged.has(payload)),
+    );
     for (const other of names.filter((name) => name !== victim)) {
       faults.cut(victim, other);
       faults.cut(other, victim);
@@ -264,27 +284,29 @@ class SessionsRun {
   #scheduleActions(count: number, overMs: number): void {
     const { simulator } = this.#cluster;
     for (let step = 0; step < count; step += 1) {
-      simulator.setTimer(after(simulator.now(), this.#random.below(overMs * 10) / 10), () => this.#publishOrMove());
+      simulator.setTimer(after(simulator.now(), this.#random.below(overMs * 10) / 10), () =>
+        this.#publishOrReconnect(),
+      );
     }
   }
 
-  #publishOrMove(): void {
+  #publishOrReconnect(): void {
     const random = this.#random;
-    this.#order.maybeReconnect();
+    this.#orderClients.maybeReconnect();
     const publisher = findRandom(random, this.#publishers);
     if (publisher?.state === 'away') publisher.connect(this.#anyNode());
     if (publisher?.state === 'connected' && random.below(10) < 7) {
       const topic = findRandom(random, topics) ?? '';
       const qos = random.below(2) === 0 ? 1 : 2;
       // The ordering key: messages with the same publisher, topic and QoS must arrive in order.
-      const line = `${publisher.clientId} ${topic} QoS ${qos}`;
-      const payload = `message ${this.#published.length} (${line})`;
-      this.#published.push({ payload, qos, line, topic, by: publisher });
+      const orderingKey = `${publisher.clientId} ${topic} QoS ${qos}`;
+      const payload = `message ${this.#published.length} (${orderingKey})`;
+      this.#published.push({ payload, qos, orderingKey, topic, publisher: publisher });
       publisher.publish(topic, payload, qos, { retain: topic === 'data/retained' });
       return;
     }
-    const client = findRandom(random, [...this.#roamers, ...this.#twins]);
-    this.#moves += 1;
+    const client = findRandom(random, [...this.#persistentClients, ...this.#sameIdClients]);
+    this.#reconnectCount += 1;
     if (random.below(2) === 0) client?.drop();
     if (random.below(4) > 0) client?.connect(this.#anyNode());
   }
@@ -296,27 +318,32 @@ class SessionsRun {
 
   /** Disconnects the clients of a node, as their keep-alive timeout would. */
   #dropClientsOf(name: string): void {
-    const clients = [...this.#roamers, ...this.#twins, ...this.#devices, ...this.#order.clients];
+    const clients = [
+      ...this.#persistentClients,
+      ...this.#sameIdClients,
+      ...this.#devices,
+      ...this.#orderClients.clients,
+    ];
     for (const client of clients) if (client.node === name) client.drop();
   }
 
   /** Connects all persistent clients, and waits until their exchanges are complete. */
   async #drainClients(): Promise<void> {
     for (let step = 0; step < 600 && this.#findUnfinished().length > 0; step += 1) {
-      for (const client of this.#roamers) if (client.state === 'away') client.connect(this.#anyNode());
+      for (const client of this.#persistentClients) if (client.state === 'away') client.connect(this.#anyNode());
       await this.#cluster.pass(100);
     }
   }
 
   #findUnfinished(): readonly SimMqttClient[] {
-    return this.#roamers.filter(({ state, openCount }) => state !== 'connected' || openCount > 0);
+    return this.#persistentClients.filter(({ state, openCount }) => state !== 'connected' || openCount > 0);
   }
 
   #anyNode(): string {
     return findRandom(this.#random, this.#cluster.running) ?? 'a';
   }
 
-  #findViolations(late: SimMqttClient): string[] {
+  #findViolations(lateSubscriber: SimMqttClient): string[] {
     const hasFullGuarantees = this.#isReplicated || this.#failure !== 'partition';
     const sent = (prefix: string): SentMessage[] =>
       this.#published
@@ -324,21 +351,22 @@ class SessionsRun {
         .map((one) => ({
           payload: one.payload,
           qos: one.qos,
-          line: one.line,
+          orderingKey: one.orderingKey,
           // A client that was connected to both sides of a partition has packet identifiers from two sessions, so QoS 2
           // guarantees nothing then.
-          isPromised:
-            one.by.acknowledged.has(one.payload) && (hasFullGuarantees || (one.qos === 1 && !this.#uncertain.has(one))),
+          mustArrive:
+            one.publisher.acknowledged.has(one.payload) &&
+            (hasFullGuarantees || (one.qos === 1 && !this.#uncertain.has(one))),
         }));
     // Without replication, a staggered restart can duplicate even a QoS 2 message: one that was in flight when all
     // nodes died may be queued again for a session that has already received it.
     const guarantees = {
-      isOnce: this.#isReplicated || (hasFullGuarantees && this.#failure !== 'staggered'),
+      isExactlyOnce: this.#isReplicated || (hasFullGuarantees && this.#failure !== 'staggered'),
       isOrdered: hasFullGuarantees,
     };
     const clients = {
-      twins: this.#twins,
-      roamers: this.#roamers,
+      sameIdClients: this.#sameIdClients,
+      persistentClients: this.#persistentClients,
       devices: this.#devices,
       wills: this.#willReader.payloads,
     };
@@ -347,7 +375,7 @@ class SessionsRun {
       ...this.#readers.flatMap(({ clientId, payloads }) =>
         findDeliveryViolations(clientId, sent('data/'), payloads, guarantees),
       ),
-      ...findDeliveryViolations('direct', sent('$p2p/'), this.#direct.payloads, guarantees),
+      ...findDeliveryViolations('direct', sent('$p2p/'), this.#p2pReceiver.payloads, guarantees),
       ...findDeliveryViolations(
         'the group',
         sent('work/'),
@@ -355,7 +383,7 @@ class SessionsRun {
         { ...guarantees, isOrdered: false },
       ),
       ...findClientViolations(clients, hasFullGuarantees),
-      ...findRetainedViolations(sent('data/retained'), late.payloads, hasFullGuarantees),
+      ...findRetainedViolations(sent('data/retained'), lateSubscriber.payloads, hasFullGuarantees),
     ];
   }
 }

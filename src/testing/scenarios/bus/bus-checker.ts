@@ -23,7 +23,7 @@ export interface MarkedValue {
  * sending node, or by the subscription's overflow policy.
  */
 export class BusChecker {
-  readonly faults: string[] = [];
+  readonly violations: string[] = [];
   readonly #published: Published[] = [];
   /** The published events, by generation of the publisher and sequence number. */
   readonly #byGeneration = new Map<string, Map<number, Published>>();
@@ -47,11 +47,11 @@ export class BusChecker {
       (subscription) =>
         subscription.expectsEvents &&
         subscription.matches(topic) &&
-        (subscription.life === value.life ||
+        (subscription.generation === value.life ||
           (subscription.isKnownTo(value.life) && knownLanes.has(subscription.route))),
     );
     const expectations = expected.map((subscription) => ({ subscription, revision: subscription.revision }));
-    const event: Published = { value, gotBy: new Set(), expected: expectations, receipt: undefined };
+    const event: Published = { value, deliveredTo: new Set(), expected: expectations, receipt: undefined };
     this.#published.push(event);
     const eventsOfGeneration = this.#byGeneration.get(value.life) ?? new Map<number, Published>();
     this.#byGeneration.set(value.life, eventsOfGeneration.set(value.number, event));
@@ -70,10 +70,10 @@ export class BusChecker {
   confirmed(value: MarkedValue, nodes: readonly string[]): void {
     const event = this.#find(value);
     for (const { subscription, revision } of event?.expected ?? []) {
-      if (!nodes.includes(subscription.node) || subscription.isOver || subscription.revision !== revision) continue;
+      if (!nodes.includes(subscription.node) || subscription.isStopped || subscription.revision !== revision) continue;
       // An event that the subscription's own overflow policy dropped was not lost in transit.
-      if (subscription.dropped() > 0 || event?.gotBy.has(subscription) === true) continue;
-      this.faults.push(`${eventIdOf(value)} was confirmed as handled and is not at ${subscription.name}`);
+      if (subscription.dropped() > 0 || event?.deliveredTo.has(subscription) === true) continue;
+      this.violations.push(`${eventIdOf(value)} was confirmed as handled and is not at ${subscription.name}`);
     }
   }
 
@@ -85,7 +85,7 @@ export class BusChecker {
 
   /** Records that a generation of a node has ended. Its subscriptions must receive nothing more. */
   generationEnded(generation: string): void {
-    for (const subscription of this.#subscriptions) if (subscription.life === generation) subscription.end();
+    for (const subscription of this.#subscriptions) if (subscription.generation === generation) subscription.end();
   }
 
   /** Records that a sender has reported events for a node as lost, or their delivery as unknown. */
@@ -100,19 +100,19 @@ export class BusChecker {
     const value = event.value as MarkedValue;
     const published = this.#find(value);
     const fail = (what: string): void => {
-      this.faults.push(`${eventIdOf(value)} on ${event.topic} at ${subscription.name} ${what}`);
+      this.violations.push(`${eventIdOf(value)} on ${event.topic} at ${subscription.name} ${what}`);
     };
     if (published === undefined) {
       fail('was never published');
       return;
     }
-    if (published.gotBy.has(subscription)) fail('came twice');
-    published.gotBy.add(subscription);
+    if (published.deliveredTo.has(subscription)) fail('came twice');
+    published.deliveredTo.add(subscription);
     if (!subscription.matches(event.topic)) fail('was not wanted');
-    if (subscription.isOver) fail('came after stop');
-    const last = subscription.lastOf.get(value.life) ?? 0;
+    if (subscription.isStopped) fail('came after stop');
+    const last = subscription.lastNumberByPublisher.get(value.life) ?? 0;
     if (value.number <= last) fail(`came after number ${last}`);
-    subscription.lastOf.set(value.life, value.number);
+    subscription.lastNumberByPublisher.set(value.life, value.number);
     subscription.recordDelivery(value);
   }
 
@@ -129,7 +129,7 @@ export class BusChecker {
       }
       for (const subscription of missingAt) {
         const key = `${event.value.life}>${subscription.name}`;
-        const entry = missing.get(key) ?? { subscription, life: event.value.life, count: 0 };
+        const entry = missing.get(key) ?? { subscription, generation: event.value.life, count: 0 };
         entry.count += 1;
         missing.set(key, entry);
       }
@@ -137,19 +137,19 @@ export class BusChecker {
     this.#checkMissing([...missing.values()]);
   }
 
-  #find({ life, number }: MarkedValue): Published | undefined {
-    return this.#byGeneration.get(life)?.get(number);
+  #find({ life: generation, number }: MarkedValue): Published | undefined {
+    return this.#byGeneration.get(generation)?.get(number);
   }
 
   /**
    * Returns the subscriptions that expected the event, did not get it, and have no gap of unknown length that covers
    * it.
    */
-  #findMissingAt({ value, expected, gotBy }: Published): readonly CheckedSubscription[] {
+  #findMissingAt({ value, expected, deliveredTo: gotBy }: Published): readonly CheckedSubscription[] {
     const missingAt: CheckedSubscription[] = [];
     for (const { subscription, revision } of expected) {
       // An update may have withdrawn the subscription while the event was in flight.
-      if (subscription.isOver || subscription.revision !== revision || gotBy.has(subscription)) continue;
+      if (subscription.isStopped || subscription.revision !== revision || gotBy.has(subscription)) continue;
       if (!subscription.gaps.covers(value.life, value.number)) missingAt.push(subscription);
     }
     return missingAt;
@@ -162,10 +162,10 @@ export class BusChecker {
    */
   #checkDropped({ value }: Published, dropped: number, missingAt: readonly CheckedSubscription[]): void {
     const unreported = missingAt.filter((one) => one.dropped() + this.#reportedLossesOf(one, value.life) === 0);
-    const destinations = new Set(unreported.map((one) => (one.life === value.life ? one.name : one.route)));
+    const destinations = new Set(unreported.map((one) => (one.generation === value.life ? one.name : one.route)));
     if (destinations.size <= dropped) return;
     const names = unreported.map(({ name }) => name).join(' ');
-    this.faults.push(`${eventIdOf(value)} is at none of ${names}, and its receipt told of ${dropped} copies`);
+    this.violations.push(`${eventIdOf(value)} is at none of ${names}, and its receipt told of ${dropped} copies`);
   }
 
   /**
@@ -173,13 +173,15 @@ export class BusChecker {
    * missing event of any publisher.
    */
   #checkMissing(missing: readonly Missing[]): void {
-    const ownDrops = new Map<CheckedSubscription, number>();
-    for (const { subscription, life, count } of missing) {
-      const unusedDrops = ownDrops.get(subscription) ?? subscription.dropped();
-      const reported = this.#reportedLossesOf(subscription, life);
-      ownDrops.set(subscription, Math.max(0, unusedDrops - Math.max(0, count - reported)));
+    const unusedDropsBySubscription = new Map<CheckedSubscription, number>();
+    for (const { subscription, generation, count } of missing) {
+      const unusedDrops = unusedDropsBySubscription.get(subscription) ?? subscription.dropped();
+      const reported = this.#reportedLossesOf(subscription, generation);
+      unusedDropsBySubscription.set(subscription, Math.max(0, unusedDrops - Math.max(0, count - reported)));
       if (count <= reported + unusedDrops) continue;
-      this.faults.push(`${subscription.name} lacks ${count} events of ${life}, told of ${reported + unusedDrops}`);
+      this.violations.push(
+        `${subscription.name} lacks ${count} events of ${generation}, told of ${reported + unusedDrops}`,
+      );
     }
   }
 
@@ -196,17 +198,17 @@ export class BusChecker {
 
 /** A subscription, as the checker sees it. */
 export class CheckedSubscription {
-  readonly life: string;
+  readonly generation: string;
   readonly node: string;
   readonly name: string;
   /** The number of the last delivered event, by generation of the publisher. */
-  readonly lastOf: Map<string, number> = new Map();
+  readonly lastNumberByPublisher: Map<string, number> = new Map();
   /**
    * True once the subscription is known on its own node and on the nodes of `isKnownTo`, so that their events are
    * expected here.
    */
   expectsEvents = false;
-  isOver = false;
+  isStopped = false;
   /** Incremented by each update of the patterns. */
   revision = 0;
   /** Returns the number of events that the real subscription has dropped. */
@@ -217,7 +219,7 @@ export class CheckedSubscription {
   readonly #checker: BusChecker;
   /** Number of events delivered to the handler. */
   #deliveredCount = 0;
-  #route: string;
+  #lane: string;
   /** Generations of the other nodes that are confirmed to know the current patterns. */
   #knownTo: ReadonlySet<string> = new Set();
   #patterns: readonly TopicPattern[];
@@ -226,21 +228,21 @@ export class CheckedSubscription {
 
   constructor(checker: BusChecker, generation: string, patterns: readonly string[], index: number) {
     this.#checker = checker;
-    this.life = generation;
+    this.generation = generation;
     this.node = generation.split('@')[0] ?? '';
     this.name = `${generation}/${index}`;
-    this.#route = `shared ${this.node}`;
+    this.#lane = `shared ${this.node}`;
     this.#patterns = patterns.flatMap((pattern) => parsePattern(pattern));
   }
 
   /** The lane that carries the subscription's events, and its node: `shared NODE` or `lane N NODE`. */
   get route(): string {
-    return this.#route;
+    return this.#lane;
   }
 
   /** Records that the subscription has its own lane, given as `lane N`. */
   useLane(lane: string): void {
-    this.#route = `${lane} ${this.node}`;
+    this.#lane = `${lane} ${this.node}`;
   }
 
   update(patterns: readonly string[]): void {
@@ -262,7 +264,7 @@ export class CheckedSubscription {
   }
 
   end(): void {
-    this.isOver = true;
+    this.isStopped = true;
     this.expectsEvents = false;
   }
 
@@ -279,14 +281,14 @@ export class CheckedSubscription {
     this.#checker.delivered(this, event);
   }
 
-  gap(gap: Gap): void {
-    this.gaps.add(gap, this.lastOf.get(`${gap.node}@${gap.epoch}`), this.received());
+  onGap(gap: Gap): void {
+    this.gaps.add(gap, this.lastNumberByPublisher.get(`${gap.node}@${gap.epoch}`), this.received());
   }
 
   /** Records a delivery. Only `BusChecker` calls it. */
-  recordDelivery({ life, number }: MarkedValue): void {
+  recordDelivery({ life: generation, number }: MarkedValue): void {
     this.#deliveredCount += 1;
-    this.gaps.recordDelivery(life, number, this.#deliveredCount);
+    this.gaps.recordDelivery(generation, number, this.#deliveredCount);
   }
 }
 
@@ -297,7 +299,7 @@ export class CheckedSubscription {
  */
 export class GapLog {
   readonly #counts = new Map<string, number>();
-  readonly #openEnded = new Map<string, OpenGap[]>();
+  readonly #gapsOfUnknownLength = new Map<string, OpenGap[]>();
 
   /**
    * Records a gap. `last` is the number of the last event from that publisher that the subscription has handled.
@@ -306,8 +308,8 @@ export class GapLog {
   add(gap: Gap, last = 0, received = 0): void {
     const generation = `${gap.node}@${gap.epoch}`;
     if (gap.to === undefined) {
-      const openGaps = this.#openEnded.get(generation) ?? [];
-      this.#openEnded.set(generation, openGaps);
+      const openGaps = this.#gapsOfUnknownLength.get(generation) ?? [];
+      this.#gapsOfUnknownLength.set(generation, openGaps);
       openGaps.push({ above: last, receivedBefore: received, below: Number.POSITIVE_INFINITY });
     } else {
       this.#counts.set(generation, this.countMissing(generation) + gap.to - gap.from + 1);
@@ -320,14 +322,16 @@ export class GapLog {
    * which must therefore end before it.
    */
   recordDelivery(generation: string, number: number, deliveryCount: number): void {
-    for (const gap of this.#openEnded.get(generation) ?? []) {
+    for (const gap of this.#gapsOfUnknownLength.get(generation) ?? []) {
       if (deliveryCount > gap.receivedBefore) gap.below = Math.min(gap.below, number);
     }
   }
 
   /** Returns true if an event lies in a gap of unknown length. */
   covers(generation: string, number: number): boolean {
-    return this.#openEnded.get(generation)?.some(({ above, below }) => number > above && number < below) ?? false;
+    return (
+      this.#gapsOfUnknownLength.get(generation)?.some(({ above, below }) => number > above && number < below) ?? false
+    );
   }
 
   /** Returns the number of missing events from one publisher in gaps of known length. */
@@ -349,13 +353,13 @@ interface OpenGap {
 
 interface Missing {
   readonly subscription: CheckedSubscription;
-  readonly life: string;
+  readonly generation: string;
   count: number;
 }
 
 interface Published {
   readonly value: MarkedValue;
-  readonly gotBy: Set<CheckedSubscription>;
+  readonly deliveredTo: Set<CheckedSubscription>;
   /** The subscriptions that must get the event, each with its revision at the time of the publish. */
   readonly expected: readonly { readonly subscription: CheckedSubscription; readonly revision: number }[];
   receipt: Receipt | undefined;

@@ -28,9 +28,9 @@ export const busScenario: SimScenario = {
 const names = ['n0', 'n1', 'n2', 'n3'];
 const steps = 150;
 
-/** One process of a node, from its start to its restart. `life` identifies it as `NODE@EPOCH`. */
+/** One process of a node, from its start to its restart. `generation` identifies it as `NODE@EPOCH`. */
 interface BusHost {
-  readonly life: string;
+  readonly generation: string;
   readonly bus: ClusterBus;
   readonly tables: SharedTables;
   readonly subscriptions: RandomSubscriptions;
@@ -57,7 +57,7 @@ class BusRun {
     await this.#sim.runAsync(200);
     for (let step = 0; step < steps; step += 1) await this.#step();
     await this.#heal();
-    const { faults, publishedCount: published, deliveries: delivered } = this.#checker;
+    const { violations: faults, publishedCount: published, deliveries: delivered } = this.#checker;
     return toOutcome(this.#sim, faults, { published, delivered, ...this.#counts });
   }
 
@@ -89,7 +89,7 @@ class BusRun {
     // becomes idle.
     const isQuiet = (): boolean => [...this.#hosts.values()].every(isIdle);
     const hasSettled = await this.#sim.runUntil(isQuiet, quietMaxMs);
-    if (!hasSettled) this.#checker.faults.push(`not quiet ${quietMaxMs} ms after all healed`);
+    if (!hasSettled) this.#checker.violations.push(`not quiet ${quietMaxMs} ms after all healed`);
     this.#checker.checkLosses();
     this.#compareInterest();
     for (const name of names) await this.#end(name);
@@ -106,7 +106,7 @@ class BusRun {
         sendsTo: [...new Set(bus.explain(topic).nodes.map((one) => one.node))],
       })),
     );
-    this.#checker.faults.push(...findInterestErrors(interests));
+    this.#checker.violations.push(...findInterestErrors(interests));
   }
 
   #publishBurst(name: string): void {
@@ -119,7 +119,7 @@ class BusRun {
       const topic = pickRandom(this.#random, everyTopic);
       const topicLanes = lanes.get(topic) ?? knownLanes(host.bus, topic);
       lanes.set(topic, topicLanes);
-      const value = { life: host.life, number: (host.published += 1) };
+      const value = { life: host.generation, number: (host.published += 1) };
       this.#checker.willPublish(value, topic, topicLanes);
       const receipt = host.bus.publish(topic, value);
       this.#checker.published(value, receipt);
@@ -159,7 +159,7 @@ class BusRun {
 
   async #end(name: string): Promise<void> {
     const host = this.#host(name);
-    this.#checker.generationEnded(host.life);
+    this.#checker.generationEnded(host.generation);
     await host.bus.stop();
     await host.tables.stop();
   }
@@ -175,9 +175,14 @@ class BusRun {
     const bus = createClusterBus(deps, { windowEventsMax: 400, ownLaneEventsMax: 200, exactRowsMax: 2 });
     const subscriptions = new RandomSubscriptions(
       { ...subscriptionRules, checker: this.#checker, random: this.#random, handled: () => this.#sim.mark(1) },
-      { life: generation, bus, linked: () => linkedGenerations(bus.links()), pause: (ms) => sleep(this.#sim, ms) },
+      {
+        generation: generation,
+        bus,
+        linked: () => linkedGenerations(bus.links()),
+        pause: (ms) => sleep(this.#sim, ms),
+      },
     );
-    this.#hosts.set(name, { life: generation, bus, tables, subscriptions, published: 0 });
+    this.#hosts.set(name, { generation: generation, bus, tables, subscriptions, published: 0 });
     bus.onUndelivered(({ node: peer, count }) => this.#checker.senderLost(generation, peer, count));
     await tables.start();
     await bus.start();

@@ -14,24 +14,27 @@ import { everyTopic, linkedTo } from './event-views.js';
 export class EventNode {
   readonly node: ClusterNode;
   /** The generation, as `NODE@EPOCH`. */
-  readonly life: string;
+  readonly generation: string;
   /** Number of events published so far, which is also the number of the last one. */
   published = 0;
   /** Simulated time until which the node's machine is stalled. */
   stalledUntilMs = 0;
   /** Number of requests and confirmations that have not settled. */
-  open = 0;
+  pendingCount = 0;
   readonly subscriptions: RandomSubscriptions;
   /** This node's subscriptions that belong to a group, each with the checker of that group. */
-  members: { readonly subscription: BusSubscription; readonly group: GroupChecker; readonly member: CheckedMember }[] =
-    [];
+  groupMembers: {
+    readonly subscription: BusSubscription;
+    readonly group: GroupChecker;
+    readonly member: CheckedMember;
+  }[] = [];
 
   constructor(node: ClusterNode, rules: SubscriptionSettings) {
     this.node = node;
-    this.life = `${node.name}@${node.epoch}`;
+    this.generation = `${node.name}@${node.epoch}`;
     const { bus } = node;
     this.subscriptions = new RandomSubscriptions(rules, {
-      life: this.life,
+      generation: this.generation,
       bus,
       linked: () => linkedTo(bus),
       pause: (ms) => this.pause(ms),
@@ -66,7 +69,7 @@ export class LossLog {
   }
 
   /** Listens to the loss reports of one node, as an application would. */
-  watch({ node, life }: EventNode): void {
+  watch({ node, generation: life }: EventNode): void {
     node.bus.onUndelivered(({ kind, node: peer, epoch, count }) => {
       if (kind === 'unknown') this.unknown += count;
       else if (kind === 'unsent') this.unsent += count;
@@ -81,7 +84,7 @@ export class LossLog {
 /** Checks that no event or request is queued or in flight on any node. */
 export function isQuiet(hosts: readonly EventNode[]): boolean {
   // This runs at every simulated instant, so the costly `explain` calls come last.
-  if (!hosts.every(({ subscriptions, open }) => open === 0 && subscriptions.isIdle)) return false;
+  if (!hosts.every(({ subscriptions, pendingCount: open }) => open === 0 && subscriptions.isIdle)) return false;
   return ['/group/random', ...everyTopic].every((topic) =>
     hosts.every(({ node }) => node.bus.explain(topic).nodes.every(({ inFlight }) => inFlight === 0)),
   );

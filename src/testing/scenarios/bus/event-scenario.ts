@@ -25,9 +25,9 @@ export const eventScenario: SimScenario = {
 
 const steps = 60;
 const healMaxMs = 120_000;
-const requestMs = 3000;
+const requestTimeoutMs = 3000;
 /** Final wait, longer than the slowest handler needs for the events that it has started. */
-const quietMs = 5000;
+const finalWaitMs = 5000;
 
 /**
  * One run of the scenario, on three to five nodes. It takes `steps` random steps, of which about a fifth inject or end
@@ -48,13 +48,13 @@ class EventRun {
    * sends to each member on a separate lane, which is a channel of events with its own flow control.
    */
   readonly #groupOverflow: OverflowPolicy;
-  readonly #rules: SubscriptionSettings;
+  readonly #subscriptionSettings: SubscriptionSettings;
   readonly #checker = new BusChecker();
-  readonly #requests = new RequestChecker();
+  readonly #requestChecker = new RequestChecker();
   readonly #losses = new LossLog(this.#checker);
   /** The nodes that are running, by name. */
   readonly #hosts = new Map<string, EventNode>();
-  readonly #groups = new Map<string, GroupChecker>();
+  readonly #groupCheckers = new Map<string, GroupChecker>();
   readonly #violations: string[] = [];
   readonly #counts = {
     kills: 0,
@@ -78,7 +78,7 @@ class EventRun {
     this.#names = Array.from({ length: 3 + (seed % 3) }, (_, index) => `n${index + 1}`);
     this.#cluster = new SimCluster(seed, this.#names);
     this.#random = this.#cluster.simulator.random.fork('events');
-    this.#rules = {
+    this.#subscriptionSettings = {
       checker: this.#checker,
       random: this.#random,
       patterns: [...everyTopic, '/a/*', '/*/a', '/b/**', '/a/**', '/c/**/a', '/{x}'],
@@ -90,18 +90,18 @@ class EventRun {
       count: (what, by) => addCount(this.#counts, what, by),
     };
     const nowMs = (): number => this.#cluster.simulator.now();
-    for (const strategy of groupStrategies) this.#groups.set(strategy, new GroupChecker(strategy, nowMs));
+    for (const strategy of groupStrategies) this.#groupCheckers.set(strategy, new GroupChecker(strategy, nowMs));
   }
 
   async run(): Promise<SimOutcome> {
     for (const name of this.#names) await this.#start(name);
     for (let step = 0; step < steps; step += 1) await this.#step();
     await this.#heal();
-    const faults = [
+    const violations = [
       ...this.#violations,
-      ...[this.#checker, this.#requests, ...this.#allGroups()].flatMap((one) => one.faults),
+      ...[this.#checker, this.#requestChecker, ...this.#allGroups()].flatMap((one) => one.violations),
     ];
-    return toOutcome(this.#cluster.simulator, faults, {
+    return toOutcome(this.#cluster.simulator, violations, {
       published: this.#checker.publishedCount,
       delivered: this.#checker.deliveries,
       grouped: this.#allGroups().reduce((sum, group) => sum + group.delivered, 0),
@@ -117,7 +117,7 @@ class EventRun {
     try {
       host = new EventNode(
         await this.#cluster.settle(this.#cluster.start(name, { drainMs: 2000 }), 30_000),
-        this.#rules,
+        this.#subscriptionSettings,
       );
     } catch (error) {
       this.#violations.push(`start of ${name}: ${String(error)}`);
@@ -126,8 +126,8 @@ class EventRun {
     this.#losses.watch(host);
     this.#hosts.set(name, host);
     // Identifies this process of the node, as `NODE@EPOCH`.
-    const { life } = host;
-    host.node.bus.respond(`/ask/${name}`, (event) => `${life} ${String(event.value)}`);
+    const { generation } = host;
+    host.node.bus.respond(`/ask/${name}`, (event) => `${generation} ${String(event.value)}`);
     for (let count = 0; count < 3; count += 1) host.subscriptions.add();
     this.#joinRandomGroups(host);
   }
@@ -139,9 +139,9 @@ class EventRun {
     else if (draw < 35) this.#publish(host);
     else if (draw < 50) this.#publishToGroups(host);
     else if (draw < 58) host.subscriptions.add();
-    else if (draw < 62) this.#update(host);
+    else if (draw < 62) this.#updateSubscription(host);
     else if (draw < 66) host.subscriptions.stopOne();
-    else if (draw < 72) this.#confirm(host);
+    else if (draw < 72) this.#publishConfirmed(host);
     else if (draw < 78) this.#sendRequest(host);
     else this.#changeGroups(host);
     // Newly linked nodes learn of the subscriptions, after which the checker expects their events too.
@@ -183,9 +183,11 @@ class EventRun {
     const host = must(this.#hosts.get(name), `a node ${name}`);
     // The events that the process holds die with it, and nobody reports them. Tell the checkers how many are in its
     // queues and in flight from it, so that they excuse these losses.
-    for (const { group, member, subscription } of host.members) group.died(member, subscription.stats.queued);
+    for (const { group, member, subscription } of host.groupMembers) {
+      group.memberDied(member, subscription.stats.queued);
+    }
     for (const { node, epoch, inFlight } of host.node.bus.links()) {
-      for (const group of this.#allGroups()) group.publisherDied(host.life, `${node}@${epoch}`, inFlight);
+      for (const group of this.#allGroups()) group.publisherDied(host.generation, `${node}@${epoch}`, inFlight);
     }
     this.#cluster.kill(name, this.#random.below(2) === 0 ? 'reset' : 'silent');
     this.#onNodeEnded(name);
@@ -209,7 +211,7 @@ class EventRun {
   #onNodeEnded(name: string): void {
     const host = this.#hosts.get(name);
     if (host === undefined) return;
-    this.#checker.generationEnded(host.life);
+    this.#checker.generationEnded(host.generation);
     this.#hosts.delete(name);
   }
 
@@ -228,7 +230,7 @@ class EventRun {
   }
 
   #createValue(host: EventNode, topic: string, known = knownLanes(host.node.bus, topic)): MarkedValue {
-    const value = { life: host.life, number: (host.published += 1) };
+    const value = { life: host.generation, number: (host.published += 1) };
     this.#checker.willPublish(value, topic, known);
     return value;
   }
@@ -237,7 +239,7 @@ class EventRun {
     const group = findRandom(this.#random, this.#allGroups());
     if (group === undefined) return;
     for (let count = 1 + this.#random.below(20); count > 0; count -= 1) {
-      const value = { life: host.life, number: (host.published += 1) };
+      const value = { life: host.generation, number: (host.published += 1) };
       group.willPublish(value);
       const key = `key-${this.#random.below(8)}`;
       const before = host.node.bus.links();
@@ -245,19 +247,19 @@ class EventRun {
       // The receipt does not name the chosen member, so find the link whose counter has grown. If there is none, the
       // member is local.
       const link = host.node.bus.links().find(({ sent }, index) => sent > (before[index]?.sent ?? 0));
-      const to = link === undefined ? host.life : `${link.node}@${link.epoch}`;
+      const to = link === undefined ? host.generation : `${link.node}@${link.epoch}`;
       // The receipt says that the event was sent to a member, so the checker expects a delivery or a reported loss
       // there.
-      if (receipt.groups === 1 && receipt.dropped === 0) group.promised(value, to);
+      if (receipt.groups === 1 && receipt.dropped === 0) group.recordSentTo(value, to);
     }
   }
 
-  #confirm(host: EventNode): void {
+  #publishConfirmed(host: EventNode): void {
     const topic = pickRandom(this.#random, everyTopic);
     const value = this.#createValue(host, topic);
     const level = this.#random.below(2) === 0 ? 'handled' : 'delivered';
-    const report = host.node.bus.publishConfirmed(topic, value, { level, timeoutMs: requestMs });
-    this.#trackPending(host, `${level} confirmation of ${value.number} by ${host.life}`, report, (outcome) => {
+    const report = host.node.bus.publishConfirmed(topic, value, { level, timeoutMs: requestTimeoutMs });
+    this.#trackPending(host, `${level} confirmation of ${value.number} by ${host.generation}`, report, (outcome) => {
       this.#checker.published(value, outcome);
       this.#counts.confirmed += outcome.confirmed.length;
       this.#counts.unconfirmed += outcome.missing.length;
@@ -267,35 +269,35 @@ class EventRun {
 
   #sendRequest(host: EventNode): void {
     const name = pickRandom(this.#random, this.#names);
-    const payload = `${host.life} asks ${this.#random.below(1_000_000)}`;
-    const response = host.node.bus.request(`/ask/${name}`, payload, { timeoutMs: requestMs });
+    const payload = `${host.generation} asks ${this.#random.below(1_000_000)}`;
+    const response = host.node.bus.request(`/ask/${name}`, payload, { timeoutMs: requestTimeoutMs });
     this.#trackPending(host, `request ${payload} of ${name}`, response, (event) => {
       this.#counts.answered += 1;
-      this.#requests.responded(payload, name, event.value);
+      this.#requestChecker.responded(payload, name, event.value);
     });
   }
 
   /**
-   * Tracks a request or confirmation, which must settle within `requestMs`. `then` receives its result, and `what`
+   * Tracks a request or confirmation, which must settle within `requestTimeoutMs`. `then` receives its result, and `what`
    * names it in violations.
    */
   #trackPending<T>(host: EventNode, what: string, promise: Promise<T>, then: (value: T) => void): void {
-    host.open += 1;
-    const dueMs = this.#cluster.simulator.now() + requestMs;
+    host.pendingCount += 1;
+    const dueMs = this.#cluster.simulator.now() + requestTimeoutMs;
     const settled = promise.then(then, (error: unknown) => {
       this.#counts.unanswered += 1;
-      this.#requests.failed(what, error);
+      this.#requestChecker.failed(what, error);
       return undefined;
     });
     void settled.finally(() => {
-      host.open -= 1;
+      host.pendingCount -= 1;
       // Time during which the machine was stalled does not count as late. Consecutive stalls add up.
       const lateMs = this.#cluster.simulator.now() - Math.max(dueMs, host.stalledUntilMs);
-      this.#requests.settled(`${what} at ${host.life}`, lateMs);
+      this.#requestChecker.settled(`${what} at ${host.generation}`, lateMs);
     });
   }
 
-  #update({ subscriptions }: EventNode): void {
+  #updateSubscription({ subscriptions }: EventNode): void {
     const { entries } = subscriptions;
     subscriptions.update(entries[this.#random.below(Math.max(1, entries.length))]);
   }
@@ -305,11 +307,15 @@ class EventRun {
   }
 
   #joinOne(host: EventNode, strategy: GroupStrategy): void {
-    const group = this.#groups.get(strategy);
-    if (group === undefined || host.members.some((other) => other.group === group)) return;
+    const group = this.#groupCheckers.get(strategy);
+    if (group === undefined || host.groupMembers.some((other) => other.group === group)) return;
     const gaps = new GapLog();
     const dropped = (): number => subscription.stats.dropped;
-    const member = { life: host.life, dropped, gapOf: (generation: string): number => gaps.countMissing(generation) };
+    const member = {
+      generation: host.generation,
+      dropped,
+      countLostInGaps: (generation: string): number => gaps.countMissing(generation),
+    };
     const overflow = this.#groupOverflow;
     const handle = (event: BusEvent): Promise<void> | undefined => {
       group.recordDelivery(member, event);
@@ -321,16 +327,16 @@ class EventRun {
       ...(overflow === 'block' ? { overflow, queueMax: 20, concurrencyMax: 1 } : {}),
     });
     group.add(member);
-    host.members.push({ subscription, group, member });
+    host.groupMembers.push({ subscription, group, member });
   }
 
   #changeGroups(host: EventNode): void {
-    const entry = findRandom(this.#random, host.members);
+    const entry = findRandom(this.#random, host.groupMembers);
     if (entry === undefined || this.#random.below(2) === 0) {
       this.#joinRandomGroups(host);
       return;
     }
-    host.members = host.members.filter((other) => other !== entry);
+    host.groupMembers = host.groupMembers.filter((other) => other !== entry);
     entry.subscription.stop();
   }
 
@@ -341,20 +347,20 @@ class EventRun {
     for (const name of this.#names) if (!this.#hosts.has(name)) await this.#start(name);
     const differences = (topics: readonly string[]): readonly string[] =>
       findInterestErrors(listInterests([...this.#hosts.values()], topics));
-    const isEqual = (): boolean => everyTopic.every((topic) => differences([topic]).length === 0);
-    if (!(await simulator.runUntil(isEqual, healMaxMs))) this.#violations.push(...differences(everyTopic));
+    const hasRoutingConverged = (): boolean => everyTopic.every((topic) => differences([topic]).length === 0);
+    if (!(await simulator.runUntil(hasRoutingConverged, healMaxMs))) this.#violations.push(...differences(everyTopic));
     // Wait until all queues have drained. A slow lossless subscription takes 30 ms for each of up to 1024 events from
     // each node, hence the long timeout. If a lane is deadlocked, the wait times out, and `checkLosses` reports its
     // events as missing.
     await simulator.runUntil(() => isQuiet([...this.#hosts.values()]), 180_000);
-    await this.#cluster.pass(quietMs);
-    for (const { life, open } of this.#hosts.values()) this.#requests.ended(life, open);
+    await this.#cluster.pass(finalWaitMs);
+    for (const { generation, pendingCount: open } of this.#hosts.values()) this.#requestChecker.ended(generation, open);
     this.#checker.checkLosses();
     for (const group of this.#allGroups()) group.checkLosses((from, to) => this.#losses.reportedOf(from, to));
     for (const name of this.#names) await this.#stopNode(name);
   }
 
   #allGroups(): readonly GroupChecker[] {
-    return [...this.#groups.values()];
+    return [...this.#groupCheckers.values()];
   }
 }

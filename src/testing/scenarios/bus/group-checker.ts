@@ -4,14 +4,14 @@ import { type MarkedValue, eventIdOf } from './bus-checker.js';
 /** A member of a group, as the checker sees it. */
 export interface CheckedMember {
   /** Identifies the process of the member's node, as `NODE@EPOCH`. */
-  readonly life: string;
+  readonly generation: string;
   /** Number of events that the member reported as dropped. */
   dropped(): number;
   /**
    * Number of events from the given publisher process that the member's gaps reported as lost. An open-ended gap has no
    * count and is ignored.
    */
-  gapOf(lifetime: string): number;
+  countLostInGaps(publisher: string): number;
 }
 
 /**
@@ -31,7 +31,7 @@ export type ReportedLosses = (from: string, to: string) => number;
  * and no later event from the same publisher to the same process was delivered.
  */
 export class GroupChecker {
-  readonly faults: string[] = [];
+  readonly violations: string[] = [];
   readonly name: string;
   readonly #events = new Map<string, GroupEvent>();
   readonly #members = new Set<CheckedMember>();
@@ -53,35 +53,37 @@ export class GroupChecker {
    * Records that a member's process was killed with `queued` events in its queue. A graceful shutdown needs no such
    * call, because it reports all drops.
    */
-  died(member: CheckedMember, queued: number): void {
-    this.#queuedAtDeath.set(member.life, queued);
-    for (const from of new Set(Array.from(this.#events.values(), ({ life }) => life))) {
-      for (const event of this.#listPending(from, member.life)) event.mayBeQueued = true;
+  memberDied(member: CheckedMember, queued: number): void {
+    this.#queuedAtDeath.set(member.generation, queued);
+    for (const from of new Set(Array.from(this.#events.values(), ({ generation: life }) => life))) {
+      for (const event of this.#listPending(from, member.generation)) event.mayBeQueued = true;
     }
   }
 
   /** Records that a publisher was killed while the process `to` had not yet acknowledged `inFlight` of its events. */
-  publisherDied(lifetime: string, to: string, inFlight: number): void {
+  publisherDied(publisher: string, to: string, inFlight: number): void {
     // Events between two nodes stay in order, so those in flight are the most recent ones.
-    for (const event of this.#listPending(lifetime, to).toReversed().slice(0, inFlight)) event.diedWithPublisher = true;
+    for (const event of this.#listPending(publisher, to).toReversed().slice(0, inFlight)) {
+      event.diedWithPublisher = true;
+    }
   }
 
   /** Records that an event for the group is about to be published. */
   willPublish(value: MarkedValue): void {
     this.#events.set(eventIdOf(value), {
-      life: value.life,
+      generation: value.life,
       atMs: this.#nowMs(),
-      gotBy: [],
-      promisedTo: undefined,
+      deliveredTo: [],
+      sentTo: undefined,
       diedWithPublisher: false,
       mayBeQueued: false,
     });
   }
 
   /** Records that the publish receipt chose a member in the process `to`, and reported no drop. */
-  promised(value: MarkedValue, to: string): void {
+  recordSentTo(value: MarkedValue, to: string): void {
     const event = this.#events.get(eventIdOf(value));
-    if (event !== undefined) event.promisedTo = to;
+    if (event !== undefined) event.sentTo = to;
   }
 
   recordDelivery(member: CheckedMember, event: BusEvent): void {
@@ -89,48 +91,52 @@ export class GroupChecker {
     const eventId = eventIdOf(event.value as MarkedValue);
     const published = this.#events.get(eventId);
     if (published === undefined) {
-      this.faults.push(`group ${this.name} got ${eventId}, which was never published`);
+      this.violations.push(`group ${this.name} got ${eventId}, which was never published`);
       return;
     }
-    published.gotBy.push(member.life);
-    if (published.gotBy.length > 1) {
-      this.faults.push(`group ${this.name} got ${eventId} at ${published.gotBy.join(' and ')}`);
+    published.deliveredTo.push(member.generation);
+    if (published.deliveredTo.length > 1) {
+      this.violations.push(`group ${this.name} got ${eventId} at ${published.deliveredTo.join(' and ')}`);
     }
   }
 
   /** Checks that the loss of each undelivered event is explained. */
   checkLosses(reportedLosses: ReportedLosses): void {
-    const missing = [...this.#events.values()].filter((event) => event.gotBy.length === 0 && !event.diedWithPublisher);
-    for (const to of new Set(missing.flatMap(({ promisedTo }) => promisedTo ?? []))) {
-      const events = missing.filter(({ promisedTo }) => promisedTo === to);
+    const missing = [...this.#events.values()].filter(
+      (event) => event.deliveredTo.length === 0 && !event.diedWithPublisher,
+    );
+    for (const to of new Set(missing.flatMap(({ sentTo: promisedTo }) => promisedTo ?? []))) {
+      const events = missing.filter(({ sentTo: promisedTo }) => promisedTo === to);
       this.#checkReceiver(to, events, reportedLosses);
     }
   }
 
   /** Lists the events of `from` that may still be in flight to `to`, or in its queue. */
   #listPending(from: string, to: string): readonly GroupEvent[] {
-    const events = [...this.#events.values()].filter(({ life, promisedTo }) => life === from && promisedTo === to);
-    const lastDelivered = events.findLastIndex(({ gotBy }) => gotBy.includes(to));
+    const events = [...this.#events.values()].filter(
+      ({ generation: life, sentTo: promisedTo }) => life === from && promisedTo === to,
+    );
+    const lastDelivered = events.findLastIndex(({ deliveredTo: gotBy }) => gotBy.includes(to));
     return events
       .slice(lastDelivered + 1)
-      .filter(({ gotBy, atMs }) => gotBy.length === 0 && this.#nowMs() - atMs <= waitMaxMs);
+      .filter(({ deliveredTo: gotBy, atMs }) => gotBy.length === 0 && this.#nowMs() - atMs <= waitMaxMs);
   }
 
   #checkReceiver(to: string, missing: readonly GroupEvent[], reportedLosses: ReportedLosses): void {
-    const members = [...this.#members].filter(({ life }) => life === to);
+    const members = [...this.#members].filter(({ generation: life }) => life === to);
     const sum = (read: (member: CheckedMember) => number): number =>
       members.reduce((total, member) => total + read(member), 0);
     // Queue drops are not attributed to a publisher, so all publishers share these counts.
     let dropped = sum((member) => member.dropped());
     let queued = this.#queuedAtDeath.get(to) ?? 0;
-    for (const from of new Set(missing.map(({ life }) => life))) {
-      const events = missing.filter(({ life }) => life === from);
-      const reported = reportedLosses(from, to) + sum((member) => member.gapOf(from));
+    for (const from of new Set(missing.map(({ generation: life }) => life))) {
+      const events = missing.filter(({ generation: life }) => life === from);
+      const reported = reportedLosses(from, to) + sum((member) => member.countLostInGaps(from));
       const unreported = Math.max(0, events.length - reported);
       const lostInQueue = Math.min(unreported, queued, events.filter(({ mayBeQueued }) => mayBeQueued).length);
       if (unreported > lostInQueue + dropped) {
         const explanation = `${reported} reported, ${lostInQueue + dropped} lost in queues`;
-        this.faults.push(`group ${this.name} lacks ${events.length} events of ${from} at ${to}: ${explanation}`);
+        this.violations.push(`group ${this.name} lacks ${events.length} events of ${from} at ${to}: ${explanation}`);
       }
       queued -= lostInQueue;
       dropped = Math.max(0, dropped - (unreported - lostInQueue));
@@ -139,11 +145,11 @@ export class GroupChecker {
 }
 
 interface GroupEvent {
-  readonly life: string;
+  readonly generation: string;
   readonly atMs: number;
-  readonly gotBy: string[];
+  readonly deliveredTo: string[];
   /** Process of the member that the publish receipt chose, if any. */
-  promisedTo: string | undefined;
+  sentTo: string | undefined;
   diedWithPublisher: boolean;
   /** True if the event may have been in its member's queue when that process was killed. */
   mayBeQueued: boolean;

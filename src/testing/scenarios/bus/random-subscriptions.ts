@@ -26,7 +26,7 @@ export interface SubscriptionSettings {
 /** The node process that owns the subscriptions. */
 export interface SubscriptionOwner {
   /** Identifies the process, as `NODE@EPOCH`. */
-  readonly life: string;
+  readonly generation: string;
   readonly bus: BusApi;
   /** The processes to which this one has a link, as `NODE@EPOCH`. */
   linked(): readonly string[];
@@ -61,7 +61,7 @@ export class RandomSubscriptions {
     const settings = this.#settings;
     const { random } = settings;
     const patterns = this.#drawPatterns();
-    const checked = settings.checker.add(this.#owner.life, patterns);
+    const checked = settings.checker.add(this.#owner.generation, patterns);
     const slowMs = random.below(settings.slowEvery) === 0 ? 1 + random.below(settings.slowMaxMs) : 0;
     if (slowMs > 0) settings.count?.('slow', 1);
     const overflow = pickRandom(random, overflows);
@@ -78,7 +78,7 @@ export class RandomSubscriptions {
         concurrencyMax: slowMs === 0 ? 256 : 1,
         onGap: (gap) => {
           settings.count?.('gaps', 1);
-          checked.gap(gap);
+          checked.onGap(gap);
         },
         // Set `onDropped` only if drops are counted, because its calls add events to the simulation.
         ...(settings.count === undefined
@@ -120,7 +120,7 @@ export class RandomSubscriptions {
     const linked = this.#owner.linked();
     for (const entry of this.entries) {
       const { checked } = entry;
-      if (checked.expectsEvents && linked.some((lifetime) => !checked.isKnownTo(lifetime))) {
+      if (checked.expectsEvents && linked.some((generation) => !checked.isKnownTo(generation))) {
         this.#confirmWhenReady(entry);
       }
     }
@@ -134,7 +134,7 @@ export class RandomSubscriptions {
     const { revision } = subscription;
     subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).then(
       () => {
-        if (!checked.isOver && subscription.revision === revision) checked.markKnown(this.#owner.linked());
+        if (!checked.isStopped && subscription.revision === revision) checked.markKnown(this.#owner.linked());
         return undefined;
       },
       // An injected fault outlasted the timeout, so the checker expects no events.

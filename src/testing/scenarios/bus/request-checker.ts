@@ -6,28 +6,28 @@ const lateMaxMs = 1000;
 /**
  * Checks the calls of `bus.request` and `bus.publishConfirmed` in the `events` simulation scenario. Each must settle no
  * later than shortly after its deadline, with its own response or a `ClusterError`. Violations are collected in
- * `faults`.
+ * `violations`.
  */
 export class RequestChecker {
-  readonly faults: string[] = [];
+  readonly violations: string[] = [];
 
   /** Checks a response. A node responds with its `NODE@EPOCH`, followed by the request. */
   responded(request: string, target: string, response: unknown): void {
-    const [lifetime = '', ...words] = String(response).split(' ');
-    if (lifetime.startsWith(`${target}@`) && words.join(' ') === request) return;
-    this.faults.push(`${request} of ${target} was answered by ${String(response)}`);
+    const [generation = '', ...words] = String(response).split(' ');
+    if (generation.startsWith(`${target}@`) && words.join(' ') === request) return;
+    this.violations.push(`${request} of ${target} was answered by ${String(response)}`);
   }
 
   failed(what: string, error: unknown): void {
-    if (!(error instanceof ClusterError)) this.faults.push(`${what} failed with ${String(error)}`);
+    if (!(error instanceof ClusterError)) this.violations.push(`${what} failed with ${String(error)}`);
   }
 
   settled(what: string, lateMs: number): void {
-    if (lateMs > lateMaxMs) this.faults.push(`${what} settled ${lateMs} ms late`);
+    if (lateMs > lateMaxMs) this.violations.push(`${what} settled ${lateMs} ms late`);
   }
 
   /** Checks at the end of the run that a node has no unsettled promises. */
-  ended(lifetime: string, open: number): void {
-    if (open !== 0) this.faults.push(`${open} requests or confirmations of ${lifetime} never settled`);
+  ended(generation: string, open: number): void {
+    if (open !== 0) this.violations.push(`${open} requests or confirmations of ${generation} never settled`);
   }
 }

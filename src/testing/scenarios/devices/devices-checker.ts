@@ -59,18 +59,18 @@ export function findCommandError(command: ObservedCommand): string | undefined {
 
 /** Checks the states that one watcher received, given the devices that are connected at the end. */
 export function findWatchErrors(seen: readonly DeviceStatus[], connected: ReadonlySet<string>): readonly string[] {
-  const faults: string[] = [];
+  const violations: string[] = [];
   const last = new Map<string, string>();
   for (const { device, state } of seen) {
-    if (last.get(device) === state) faults.push(`${device} was ${state} twice in a row`);
+    if (last.get(device) === state) violations.push(`${device} was ${state} twice in a row`);
     last.set(device, state);
   }
   for (const device of new Set([...last.keys(), ...connected])) {
     if ((last.get(device) === 'online') !== connected.has(device)) {
-      faults.push(`${device} is still ${last.get(device)}`);
+      violations.push(`${device} is still ${last.get(device)}`);
     }
   }
-  return faults;
+  return violations;
 }
 
 /**

@@ -39,10 +39,10 @@ interface Reading {
 }
 
 class HistoryRun {
-  readonly #run: ChaosRun;
+  readonly #chaos: ChaosRun;
   readonly #names: readonly string[];
   readonly #stores = new Map<string, Required<HistoryStore>>();
-  readonly #counts = new Map<string, SimHistoryCounts>();
+  readonly #metricsByNode = new Map<string, SimHistoryCounts>();
   readonly #sent: Reading[] = [];
   readonly #removed = new Set<string>();
   readonly #startMs: number;
@@ -50,35 +50,35 @@ class HistoryRun {
    * Number of partitions into which the history divides its devices. The fault `partitions` is unrelated, and isolates
    * a node.
    */
-  readonly #partitions: number;
+  readonly #historyPartitionCount: number;
   #isSending = true;
 
   constructor(seed: number) {
     this.#names = seed % 2 === 0 ? ['a'] : ['a', 'b', 'c'];
     // Two of every 50 seeds use a partitioned history: an even one, with a single node, and an odd one, with three.
-    this.#partitions = [4, 9].includes(seed % 50) ? 3 : 1;
-    this.#run = new ChaosRun(seed, this.#names, [...clusterFaults, 'clockJumps', 'lostNodes', 'answers']);
+    this.#historyPartitionCount = [4, 9].includes(seed % 50) ? 3 : 1;
+    this.#chaos = new ChaosRun(seed, this.#names, [...clusterFaults, 'clockJumps', 'lostNodes', 'answers']);
     // Make the nodes distrust a sudden jump of their wall clock, as real nodes do. Otherwise a jump of a year ahead
     // would make the readings expire.
-    this.#run.cluster.doubtsJumps = true;
-    this.#startMs = this.#run.cluster.simulator.wallMs() - 4 * dayMs;
+    this.#chaos.cluster.doubtsJumps = true;
+    this.#startMs = this.#chaos.cluster.simulator.wallMs() - 4 * dayMs;
   }
 
   async run(): Promise<SimOutcome> {
-    const { cluster, random } = this.#run;
-    await this.#run.attempt('the start', Promise.all(this.#names.map((name) => this.#start(name))));
+    const { cluster, random } = this.#chaos;
+    await this.#chaos.attempt('the start', Promise.all(this.#names.map((name) => this.#start(name))));
     every(cluster.network.machine('clients').clock, 250, () => this.#send());
-    for (let step = 0; step < steps && this.#run.violations.length === 0; step += 1) {
-      await this.#run.attempt('a removal', this.#writeAndRemove(`old/${step}`));
+    for (let step = 0; step < steps && this.#chaos.violations.length === 0; step += 1) {
+      await this.#chaos.attempt('a removal', this.#writeAndRemove(`old/${step}`));
       const leader = await this.#awaitWritingLeader();
-      const repairClock = random.below(2) === 0 ? this.#run.jumpClock(leader) : undefined;
+      const repairClock = random.below(2) === 0 ? this.#chaos.jumpClock(leader) : undefined;
       await this.#injectFault(pickRandom(random, this.#names.length === 1 ? singleNodeFaults : clusterFaults), leader);
       repairClock?.();
       await this.#check(false);
     }
     // Finally, lose the leader for good, and let the other nodes take over.
     if (this.#names.length > 1) {
-      this.#run.count('lostNodes');
+      this.#chaos.count('lostNodes');
       const leader = await this.#awaitWritingLeader();
       cluster.kill(leader, 'silent');
       this.#stores.delete(leader);
@@ -87,36 +87,36 @@ class HistoryRun {
     this.#isSending = false;
     await cluster.pass(5000);
     await this.#check(true);
-    await this.#run.attempt('the last compaction', this.#anyStore().compact(neverCancelled), 180_000);
+    await this.#chaos.attempt('the last compaction', this.#anyStore().compact(neverCancelled), 180_000);
     await this.#check(true);
     const acknowledged = this.#sent.filter(({ isAcknowledged }) => isAcknowledged).length;
     if (acknowledged < this.#sent.length / 10) {
-      this.#run.violations.push(`only ${acknowledged} readings were acknowledged`);
+      this.#chaos.violations.push(`only ${acknowledged} readings were acknowledged`);
     }
-    return this.#run.outcome({ sent: this.#sent.length, acknowledged });
+    return this.#chaos.outcome({ sent: this.#sent.length, acknowledged });
   }
 
   async #start(name: string): Promise<void> {
     const counts = new SimHistoryCounts();
-    this.#counts.set(name, counts);
+    this.#metricsByNode.set(name, counts);
     const options = this.#names.length === 1 ? { data: '/data' } : withReplication(this.#names);
-    const node = await this.#run.cluster.start(name, { ...options, metrics: counts });
-    this.#stores.set(name, (await runSimPartitions(node, this.#partitions)).store);
+    const node = await this.#chaos.cluster.start(name, { ...options, metrics: counts });
+    this.#stores.set(name, (await runSimPartitions(node, this.#historyPartitionCount)).store);
   }
 
   #anyStore(): Required<HistoryStore> {
-    return pickRandom(this.#run.random, [...this.#stores.values()]);
+    return pickRandom(this.#chaos.random, [...this.#stores.values()]);
   }
 
   /** Sends without waiting, so that concurrent faults decide which readings are acknowledged. */
   #send(): void {
     if (!this.#isSending || this.#stores.size === 0) return;
-    const { random } = this.#run;
+    const { random } = this.#chaos;
     const readings = Array.from({ length: 6 }, () => this.#createReading(pickRandom(random, devices)));
     // Also resend a random earlier reading, unless it is of a device that is being removed.
     const repeated = pickRandom(random, this.#sent);
     if (devices.includes(repeated.device)) readings.push(repeated);
-    this.#write(readings).catch(() => this.#run.count('refused'));
+    this.#write(readings).catch(() => this.#chaos.count('refused'));
   }
 
   /**
@@ -124,11 +124,11 @@ class HistoryRun {
    * reading's number in milliseconds makes the time unique.
    */
   #createReading(device: string): Reading {
-    const n = this.#sent.length + 1;
+    const number = this.#sent.length + 1;
     const reading = {
       device,
-      timeMs: this.#startMs + this.#run.random.below(4400) * 100_000 + n,
-      n,
+      timeMs: this.#startMs + this.#chaos.random.below(4400) * 100_000 + number,
+      n: number,
       isAcknowledged: false,
     };
     this.#sent.push(reading);
@@ -155,44 +155,45 @@ class HistoryRun {
    * name.
    */
   async #awaitWritingLeader(): Promise<string> {
-    const { cluster, random } = this.#run;
+    const { cluster, random } = this.#chaos;
     await cluster.pass(1000 + random.below(3000));
     if (random.below(2) === 0) {
       this.#anyStore()
         .compact(neverCancelled)
-        .catch(() => this.#run.count('brokenCompactions'));
+        .catch(() => this.#chaos.count('brokenCompactions'));
     }
-    const writtenOf = (name: string): number => this.#counts.get(name)?.of('written_bytes_total') ?? 0;
+    const writtenOf = (name: string): number => this.#metricsByNode.get(name)?.of('written_bytes_total') ?? 0;
     // Each node must write a random number of further bytes, so that the fault hits at varying points.
-    const goals = new Map(cluster.running.map((name) => [name, writtenOf(name) + random.below(4000)]));
-    const find = (): string | undefined => cluster.running.find((name) => writtenOf(name) > (goals.get(name) ?? 0));
-    if (!(await cluster.simulator.runUntil(() => find() !== undefined, 120_000))) {
-      this.#run.violations.push('no leader writes pages');
+    const byteThresholds = new Map(cluster.running.map((name) => [name, writtenOf(name) + random.below(4000)]));
+    const findWritingNode = (): string | undefined =>
+      cluster.running.find((name) => writtenOf(name) > (byteThresholds.get(name) ?? 0));
+    if (!(await cluster.simulator.runUntil(() => findWritingNode() !== undefined, 120_000))) {
+      this.#chaos.violations.push('no leader writes pages');
     }
     await cluster.pass(random.below(50) / 10);
-    return find() ?? 'a';
+    return findWritingNode() ?? 'a';
   }
 
   async #injectFault(kind: (typeof clusterFaults)[number], name: string): Promise<void> {
-    const { cluster, random } = this.#run;
+    const { cluster, random } = this.#chaos;
     const outageMs = pickRandom(random, [1000, 12_000]);
     const disk = cluster.disk(name);
     if (kind === 'slowDisk' || kind === 'flapping') return this.#degrade(kind, name);
-    if (kind === 'fullDisks' || kind === 'pauses' || kind === 'stops') this.#run.count(kind);
+    if (kind === 'fullDisks' || kind === 'pauses' || kind === 'stops') this.#chaos.count(kind);
     if (kind === 'fullDisks') disk.faults.totalBytes = disk.names.usedBytes + random.below(300);
     else if (kind === 'pauses') cluster.network.machine(name).loop.stall(outageMs, 'timer');
-    else if (kind === 'stops') await this.#run.attempt(`the stop of ${name}`, cluster.stop(name));
-    else this.#run.inject(kind, name);
-    for (const missing of this.#run.missing) this.#stores.delete(missing);
+    else if (kind === 'stops') await this.#chaos.attempt(`the stop of ${name}`, cluster.stop(name));
+    else this.#chaos.inject(kind, name);
+    for (const missing of this.#chaos.missing) this.#stores.delete(missing);
     await cluster.pass(outageMs);
     disk.faults.totalBytes = healthyDisk().totalBytes;
-    await this.#run.heal((missing) => this.#run.attempt(`the start of ${missing}`, this.#start(missing)));
+    await this.#chaos.heal((missing) => this.#chaos.attempt(`the start of ${missing}`, this.#start(missing)));
     await cluster.pass(kind === 'fullDisks' ? 12_000 : 6000);
   }
 
   async #degrade(kind: GrayFailure, name: string): Promise<void> {
-    const { cluster, random } = this.#run;
-    this.#run.count(kind);
+    const { cluster, random } = this.#chaos;
+    this.#chaos.count(kind);
     const repair = beginGrayFailure(cluster, name, kind, random);
     await cluster.pass(5000 + random.below(15_000));
     repair();
@@ -205,11 +206,11 @@ class HistoryRun {
    */
   async #check(isQuiet: boolean): Promise<void> {
     const acknowledged = new Set(this.#sent.filter(({ isAcknowledged }) => isAcknowledged));
-    const seen = await this.#run.attempt('a question', this.#query(isQuiet));
+    const seen = await this.#chaos.attempt('a question', this.#query(isQuiet));
     if (seen === undefined) return;
-    this.#run.count('answers');
+    this.#chaos.count('answers');
     const sent = this.#sent.map((reading) => ({ ...reading, isAcknowledged: acknowledged.has(reading) }));
-    this.#run.violations.push(...findHistoryErrors({ sent, removed: this.#removed, isQuiet }, seen).slice(0, 10));
+    this.#chaos.violations.push(...findHistoryErrors({ sent, removed: this.#removed, isQuiet }, seen).slice(0, 10));
   }
 
   /**
@@ -219,7 +220,7 @@ class HistoryRun {
    */
   async #query(isQuiet: boolean): Promise<SeenHistory | undefined> {
     const store = this.#anyStore();
-    const queriedMs = this.#run.cluster.simulator.wallMs();
+    const queriedMs = this.#chaos.cluster.simulator.wallMs();
     const range = { fromMs: this.#startMs, toMs: this.#startMs + 6 * dayMs };
     const selection = { ...range, devices: [...this.#removed, ...devices].toSorted(), properties: undefined };
     const seen = {
@@ -229,7 +230,7 @@ class HistoryRun {
     };
     try {
       const { completeUntilMs, notes = [] } = await store.catchUp(range, neverCancelled);
-      this.#run.violations.push(...notes.filter((note) => note.includes('was lost')));
+      this.#chaos.violations.push(...notes.filter((note) => note.includes('was lost')));
       if (completeUntilMs < queriedMs && !isQuiet) return undefined;
       for await (const points of store.readPoints(selection, neverCancelled)) seen.points.push(...points);
       for await (const names of store.listDevices(undefined, neverCancelled)) seen.devices.push(...names);

@@ -18,9 +18,9 @@ import { defaultInboxBytes } from '../../../features/history/options.js';
 
 /** Store sizes so small that a few hundred reports cause flushes, merges and moves. */
 export const smallSizes: StoreSizes = {
-  freshBytes: 8000,
+  bufferBytes: 8000,
   cacheBytes: 20_000,
-  namesBytes: 100_000_000,
+  deviceListBytes: 100_000_000,
   pageBytes: 200,
   tablePages: 6,
   slackBytes: 2000,
@@ -59,7 +59,7 @@ function toSettings(settings: Partial<EmbeddedSettings>): EmbeddedSettings {
     keepMs: 30 * dayMs,
     keepSummariesMs: 730 * dayMs,
     inboxBytesMax: defaultInboxBytes,
-    take: intake.take.bind(intake),
+    eventToRows: intake.eventToRows.bind(intake),
     sizes: smallSizes,
     ...settings,
   };

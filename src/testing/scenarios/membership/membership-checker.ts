@@ -27,7 +27,7 @@ export const membershipRules: readonly MembershipRule[] = [
 ];
 
 /** An observer's view of one member, derived from the observer's events. */
-interface Belief {
+interface MemberView {
   status: MemberStatus;
   epoch: number;
   incarnation: number;
@@ -36,7 +36,7 @@ interface Belief {
 interface Observer {
   readonly name: string;
   readonly watched: WatchedMembership;
-  readonly beliefs: Map<string, Belief>;
+  readonly beliefs: Map<string, MemberView>;
   selfEpoch: number;
   selfIncarnation: number;
 }
@@ -55,7 +55,7 @@ interface Observer {
  * stay apart), and reports through `reportViolation`. `checked` counts each check that could have failed.
  */
 export class MembershipChecker {
-  readonly faults: string[] = [];
+  readonly violations: string[] = [];
   readonly checked: Record<MembershipRule, number>;
   readonly #truth = new MembershipTruth();
   readonly #observers = new Map<WatchedMembership, Observer>();
@@ -104,7 +104,9 @@ export class MembershipChecker {
 
   /** Records a violation of a rule. */
   reportViolation(rule: MembershipRule, message: string): void {
-    if (this.faults.length < faultsMax) this.faults.push(`${rule}: ${Math.round(this.#nowMs())} ms: ${message}`);
+    if (this.violations.length < violationsMax) {
+      this.violations.push(`${rule}: ${Math.round(this.#nowMs())} ms: ${message}`);
+    }
   }
 
   #checkEvent(observer: Observer, event: MemberEvent): void {
@@ -124,7 +126,7 @@ export class MembershipChecker {
     observer.beliefs.set(member.name, { status: statusAfter(kind, before), epoch, incarnation });
   }
 
-  #checkTransition(what: string, before: Belief | undefined, { kind, member }: MemberEvent): void {
+  #checkTransition(what: string, before: MemberView | undefined, { kind, member }: MemberEvent): void {
     // `illegal-pair` is the rule that an event must be a legal transition from the previous status.
     this.#count('illegal-pair');
     const from = before?.status ?? 'unknown';
@@ -134,7 +136,7 @@ export class MembershipChecker {
     }
   }
 
-  #checkOrder(what: string, before: Belief, { kind, member }: MemberEvent): void {
+  #checkOrder(what: string, before: MemberView, { kind, member }: MemberEvent): void {
     this.#count('incarnation-monotonic');
     const isSameEpoch = before.epoch === member.epoch;
     if (member.epoch < before.epoch || (isSameEpoch && member.incarnation < before.incarnation)) {
@@ -150,8 +152,8 @@ export class MembershipChecker {
 
   #checkAgainstGroundTruth(what: string, member: Member): void {
     this.#count('self-incarnation');
-    const fault = this.#truth.findError(member);
-    if (fault !== undefined) this.reportViolation('self-incarnation', `${what}, which ${fault}`);
+    const impossibility = this.#truth.findError(member);
+    if (impossibility !== undefined) this.reportViolation('self-incarnation', `${what}, which ${impossibility}`);
   }
 
   #checkSelf(observer: Observer): void {
@@ -181,11 +183,11 @@ export class MembershipChecker {
     const { name, watched, beliefs } = observer;
     const members = watched.members();
     this.#count('boundedness');
-    const names = this.#truth.nameCount;
+    const nameCount = this.#truth.nameCount;
     const { goneCount, updateCount, healthScore } = watched;
-    if (members.length + goneCount > names || updateCount > names || healthScore > this.#limits.healthMax) {
+    if (members.length + goneCount > nameCount || updateCount > nameCount || healthScore > this.#limits.healthMax) {
       const sizes = `${members.length} live, ${goneCount} gone, ${updateCount} updates, health ${healthScore}`;
-      this.reportViolation('boundedness', `${name} has ${sizes} where ${names} names ever were`);
+      this.reportViolation('boundedness', `${name} has ${sizes} where ${nameCount} names ever were`);
     }
     for (const member of members) {
       if (member.name === name) continue;
@@ -221,7 +223,7 @@ export class MembershipChecker {
 }
 
 /** Limit on recorded violations, because a failing run tends to violate the same rule repeatedly. */
-const faultsMax = 50;
+const violationsMax = 50;
 
 /** For each kind of event, the statuses that the member may have had before it. */
 const allowedPriorStatuses: Readonly<Record<MemberEvent['kind'], readonly (MemberStatus | 'unknown')[]>> = {
@@ -233,7 +235,7 @@ const allowedPriorStatuses: Readonly<Record<MemberEvent['kind'], readonly (Membe
   failed: ['alive', 'suspect'],
 };
 
-function statusAfter(kind: MemberEvent['kind'], before: Belief | undefined): MemberStatus {
+function statusAfter(kind: MemberEvent['kind'], before: MemberView | undefined): MemberStatus {
   if (kind === 'joined') return 'alive';
   if (kind === 'updated') return before?.status ?? 'alive';
   return kind;

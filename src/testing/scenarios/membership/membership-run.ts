@@ -40,7 +40,7 @@ export class MembershipRun {
   readonly #swim: SwimOptions;
   readonly #names: readonly string[];
   /** The machine of each running node. */
-  readonly #hostOf = new Map<string, string>();
+  readonly #machineByNode = new Map<string, string>();
   /** The latest process of each node name, also if it no longer runs. */
   readonly #watched = new Map<string, WatchedMembership>();
   readonly #counts: Record<string, number> = {};
@@ -116,12 +116,12 @@ export class MembershipRun {
       ...(hasClockReset ? { epoch: 1000 + this.#random.below(1_000_000_000) } : {}),
     });
     member.started.catch((error: unknown) => {
-      if (this.#hostOf.get(name) !== host) return;
+      if (this.#machineByNode.get(name) !== host) return;
       this.checker.reportViolation('convergence', `${name} does not start: ${String(error)}`);
     });
-    this.#hostOf.set(name, host);
-    const plain = watchedOf(member.membership);
-    const watched = this.#options.wrap?.(plain, name) ?? plain;
+    this.#machineByNode.set(name, host);
+    const unwrapped = watchedOf(member.membership);
+    const watched = this.#options.wrap?.(unwrapped, name) ?? unwrapped;
     this.#watched.set(name, watched);
     this.checker.watch(name, watched);
     addCount(this.#counts, 'start');
@@ -131,7 +131,7 @@ export class MembershipRun {
   async #disturb(kind: Disturbance): Promise<void> {
     const { network } = this.#sim;
     // `host` is `''` if no node is running.
-    const host = findRandom(this.#random, [...this.#hostOf.values()]) ?? '';
+    const host = findRandom(this.#random, [...this.#machineByNode.values()]) ?? '';
     const durationMs = this.#random.below(this.plan.stallMaxMs);
     addCount(this.#counts, kind);
     switch (kind) {
@@ -140,7 +140,7 @@ export class MembershipRun {
       case 'partition':
         return this.#partition();
       case 'cut':
-        return network.faults.cut(host, findRandom(this.#random, [...this.#hostOf.values()]) ?? '');
+        return network.faults.cut(host, findRandom(this.#random, [...this.#machineByNode.values()]) ?? '');
       case 'heal':
         return network.faults.heal();
       case 'crash':
@@ -164,19 +164,19 @@ export class MembershipRun {
 
   #partition(): void {
     const groups: string[][] = [[], []];
-    for (const host of this.#hostOf.values()) groups[this.#random.below(2)]?.push(host);
+    for (const host of this.#machineByNode.values()) groups[this.#random.below(2)]?.push(host);
     this.#sim.network.faults.partition(...groups);
   }
 
   #crash(): void {
-    const name = findRandom(this.#random, [...this.#hostOf.keys()]);
-    if (name === undefined || this.#hostOf.size < 2) return;
-    this.#sim.kill(this.#hostOf.get(name) ?? '', this.#random.below(2) === 0 ? 'reset' : 'silent');
-    this.#hostOf.delete(name);
+    const name = findRandom(this.#random, [...this.#machineByNode.keys()]);
+    if (name === undefined || this.#machineByNode.size < 2) return;
+    this.#sim.kill(this.#machineByNode.get(name) ?? '', this.#random.below(2) === 0 ? 'reset' : 'silent');
+    this.#machineByNode.delete(name);
   }
 
   async #restart(): Promise<void> {
-    const gone = this.#names.filter((name) => !this.#hostOf.has(name));
+    const gone = this.#names.filter((name) => !this.#machineByNode.has(name));
     const name = findRandom(this.#random, gone);
     if (name === undefined) return;
     // A node may restart on another machine, except for the seeds, whose addresses are fixed.
@@ -189,11 +189,11 @@ export class MembershipRun {
   }
 
   async #leave(): Promise<void> {
-    const name = findRandom(this.#random, [...this.#hostOf.keys()]);
-    const host = name === undefined ? undefined : this.#hostOf.get(name);
-    if (name === undefined || host === undefined || this.#hostOf.size < 3) return;
+    const name = findRandom(this.#random, [...this.#machineByNode.keys()]);
+    const host = name === undefined ? undefined : this.#machineByNode.get(name);
+    if (name === undefined || host === undefined || this.#machineByNode.size < 3) return;
     // Remove the node before waiting, because leaving takes long if the node is stalled.
-    this.#hostOf.delete(name);
+    this.#machineByNode.delete(name);
     await this.#sim.leave(host).catch(() => this.#sim.kill(host, 'reset'));
   }
 
@@ -230,7 +230,7 @@ export class MembershipRun {
     faults.clearEdges();
     faults.setEverywhere(quietEdge);
     // Without a running seed, no node could find one that has moved.
-    if (!this.#seeds.some((name) => this.#hostOf.has(name))) {
+    if (!this.#seeds.some((name) => this.#machineByNode.has(name))) {
       this.#sim.network.revive('n1');
       await this.#start('n1', 'n1');
     }
@@ -244,18 +244,18 @@ export class MembershipRun {
     } else {
       await this.#sim.run(stableMs);
     }
-    this.checker.checked['healthy-pair'] += this.#hostOf.size * (this.#hostOf.size - 1);
+    this.checker.checked['healthy-pair'] += this.#machineByNode.size * (this.#machineByNode.size - 1);
     for (const difference of this.#differences()) this.checker.reportViolation('healthy-pair', `still, ${difference}`);
     // A suspicion about a member that failed long ago may resurface once, but such updates must stop too.
     const isQuiet = (): boolean =>
-      this.#hostOf.size < 2 || this.#runningNodes().every(([, watched]) => watched.updateCount === 0);
+      this.#machineByNode.size < 2 || this.#runningNodes().every(([, watched]) => watched.updateCount === 0);
     if (!(await this.#sim.simulator.runUntil(isQuiet, stableMs))) {
       this.checker.reportViolation('boundedness', 'updates are sent without end');
     }
   }
 
   #isConverged(): boolean {
-    const size = this.#hostOf.size;
+    const size = this.#machineByNode.size;
     for (const [, watched] of this.#runningNodes()) {
       if (!watched.isUp) return false;
       const members = watched.members();
@@ -279,23 +279,25 @@ export class MembershipRun {
           differences.push(`${name} holds ${other}@${epoch} for ${status}`);
         }
       }
-      const missing = [...this.#hostOf.keys()].filter((other) => !members.some((member) => member.name === other));
+      const missing = [...this.#machineByNode.keys()].filter(
+        (other) => !members.some((member) => member.name === other),
+      );
       if (missing.length > 0) differences.push(`${name} does not know ${missing.join()}`);
     }
     return differences;
   }
 
   #isCorrectEntry(name: string, epoch: number, status: string): boolean {
-    return this.#hostOf.has(name) && status === 'alive' && this.#watched.get(name)?.self.epoch === epoch;
+    return this.#machineByNode.has(name) && status === 'alive' && this.#watched.get(name)?.self.epoch === epoch;
   }
 
   #runningNodes(): readonly (readonly [string, WatchedMembership])[] {
-    return [...this.#watched].filter(([name]) => this.#hostOf.has(name));
+    return [...this.#watched].filter(([name]) => this.#machineByNode.has(name));
   }
 
   #pollMembers(): void {
     for (const [name, watched] of this.#runningNodes()) {
-      const host = this.#hostOf.get(name) ?? '';
+      const host = this.#machineByNode.get(name) ?? '';
       this.#runOn(host, () => this.checker.poll(watched, (check) => this.#runOn(host, check)));
     }
     this.#cancelPoll = this.#sim.simulator.setTimer(after(this.#sim.simulator.now(), pollIntervalMs), () =>
@@ -304,7 +306,7 @@ export class MembershipRun {
   }
 
   #outcome(): SimOutcome {
-    const { faults, checked } = this.checker;
+    const { violations: faults, checked } = this.checker;
     const network = this.#sim.network.faults.counts;
     const counts: Record<string, number> = { ...this.#counts };
     for (const rule of membershipRules) addCount(counts, `checked ${rule}`, checked[rule]);
@@ -314,21 +316,21 @@ export class MembershipRun {
     }
     if (network.tooLong > 0) faults.push(`boundedness: ${network.tooLong} datagrams were longer than 1400 bytes`);
     for (const [, watched] of this.#runningNodes()) {
-      for (const name of machineCounts) addCount(counts, `machine ${name}`, watched.count(name));
+      for (const name of swimCounterNames) addCount(counts, `machine ${name}`, watched.count(name));
     }
     return toOutcome(this.#sim.simulator, faults, counts);
   }
 }
 
 /** Returns the rule that a violation message refers to. */
-export function ruleOf(fault: string): MembershipRule | undefined {
-  return membershipRules.find((rule) => fault.startsWith(`${rule}: `));
+export function ruleOf(violation: string): MembershipRule | undefined {
+  return membershipRules.find((rule) => violation.startsWith(`${rule}: `));
 }
 
 /** The phases of the event loop in which a stall can begin. */
 const phases = ['timer', 'io', 'immediate'] as const;
 /** The counters of the SWIM state machine that the outcome reports. */
-const machineCounts = ['refuted-self', 'stalled', 'suspicion-held', 'life-replaced', 'reconnect-tried'] as const;
+const swimCounterNames = ['refuted-self', 'stalled', 'suspicion-held', 'life-replaced', 'reconnect-tried'] as const;
 /** Interval between two checks of the member lists. */
 const pollIntervalMs = 250;
 /** How long the nodes must keep agreeing. It is longer than a suspicion and its consequences take. */

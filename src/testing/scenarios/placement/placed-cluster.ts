@@ -48,7 +48,7 @@ const allSlots = Array.from({ length: slots }, (_, slot) => slot);
 export class PlacedCluster {
   readonly sim: SimCluster;
   /** The configuration for nodes that start from now on. */
-  kind: PlacedClusterConfig;
+  config: PlacedClusterConfig;
   readonly random: Random;
   readonly registry: MemoryRegistry;
   readonly checker: PlacementChecker;
@@ -56,12 +56,12 @@ export class PlacedCluster {
   readonly counts: Record<string, number> = {};
   /** True while no call may fail. A failed call is then a violation. */
   expectsSuccess = false;
-  readonly #wasStrict: boolean;
+  readonly #wasInitiallyStrict: boolean;
 
   constructor(seed: number, config: PlacedClusterConfig) {
     this.sim = new SimCluster(seed, machines);
-    this.kind = config;
-    this.#wasStrict = config.isStrict;
+    this.config = config;
+    this.#wasInitiallyStrict = config.isStrict;
     const { simulator } = this.sim;
     this.random = simulator.random.fork('scenario');
     this.registry = new MemoryRegistry(simulator);
@@ -99,10 +99,10 @@ export class PlacedCluster {
 
   /** Starts a node without defining the role. `join` defines it. */
   async startMember(name: string, seeds: readonly string[]): Promise<void> {
-    const { isStrict, isStored, isThrottled } = this.kind;
+    const { isStrict, isStored, isThrottled } = this.config;
     // A strict role needs the registry, and so does one that is changing from or to strict. The fault schedule named
     // `redefined` makes such changes, and has a counter once it has begun.
-    const hasRegistry = isStrict || this.#wasStrict || this.counts['redefined'] !== undefined;
+    const hasRegistry = isStrict || this.#wasInitiallyStrict || this.counts['redefined'] !== undefined;
     if (!isStrict) this.checker.wasNonStrict(allSlots);
     const starting = this.sim.start(name, {
       seeds: [...new Set([name, ...seeds])].map((host) => `${host}:7700`),
@@ -114,7 +114,7 @@ export class PlacedCluster {
   }
 
   async join(name: string): Promise<void> {
-    const { isStrict, copies } = this.kind;
+    const { isStrict, copies } = this.config;
     const placement = await this.sim.settle(this.sim.node(name).parts.placement());
     const role: PlacedRole = placement.join({
       name: roleName,
@@ -124,7 +124,7 @@ export class PlacedCluster {
       handle: (call) => this.#handle(name, role, call),
       merge: (key, sides) => {
         this.count('merges');
-        this.checker.merged(key, role.slotOf(key), { isStrict: role.isStrict, wantsStrict: this.kind.isStrict });
+        this.checker.merged(key, role.slotOf(key), { isStrict: role.isStrict, wantsStrict: this.config.isStrict });
         return textToBytes([...new Set(sides.flatMap(({ value }) => bytesToList(value)))].join());
       },
     });
@@ -145,7 +145,7 @@ export class PlacedCluster {
 
   /** Allows the sides of a partition to diverge until the next `awaitStable`, unless the role is strict. */
   allowSplit(): void {
-    this.checker.isSplit = !this.kind.isStrict;
+    this.checker.allowsMultipleOwners = !this.config.isStrict;
   }
 
   /**
@@ -154,18 +154,18 @@ export class PlacedCluster {
    */
   async awaitStable(): Promise<void> {
     // After a partition, wait longer: the nodes take up to a second to submit their last records for merging.
-    const stableMs = this.checker.isSplit ? 1500 : 200;
+    const stableMs = this.checker.allowsMultipleOwners ? 1500 : 200;
     // Wait until the cluster has been stable for `stableMs` without interruption.
-    for (let waitedMs = 0, sinceMs = 0; waitedMs - sinceMs < stableMs;) {
+    for (let waitedMs = 0, stableSinceMs = 0; waitedMs - stableSinceMs < stableMs;) {
       await this.sim.pass(100);
       waitedMs += 100;
-      if (!this.#isStable) sinceMs = waitedMs;
+      if (!this.#isStable) stableSinceMs = waitedMs;
       if (waitedMs < stabilizeMaxMs) continue;
       const infos = Array.from(this.nodes, ([name, { placement }]) => [name, placement.info()]);
       throw new Error(`the cluster is not calm: ${JSON.stringify(infos)}`);
     }
-    this.checker.isSplit = false;
-    if (this.kind.isStrict) for (const slot of allSlots) this.checker.becameStrict(slot);
+    this.checker.allowsMultipleOwners = false;
+    if (this.config.isStrict) for (const slot of allSlots) this.checker.becameStrict(slot);
   }
 
   /** Waits until each slot has an owner and up-to-date followers, even if the nodes define the role differently. */
@@ -189,15 +189,15 @@ export class PlacedCluster {
       // Every node must be a candidate for owning keys.
       if (placement.explain(roleName, 'key').ranked.length !== size) return false;
       if (![...role.owned()].every((slot) => role.isServing(slot))) return false;
-      if (role.isStrict !== this.kind.isStrict) return false;
+      if (role.isStrict !== this.config.isStrict) return false;
       infos.push(...placement.info());
     }
     // Numbers of slots: those that a node owns, those that it follows (`copies`), those that lack an up-to-date
     // follower, and those that are moving to another node.
     const sum = (field: 'owned' | 'copies' | 'incomplete' | 'moving'): number =>
       infos.reduce((total, info) => total + info[field], 0);
-    const copies = slots * (Math.min(size, this.kind.copies) - 1);
-    return sum('owned') === slots && sum('copies') === copies && sum('incomplete') + sum('moving') === 0;
+    const expectedFollowerCount = slots * (Math.min(size, this.config.copies) - 1);
+    return sum('owned') === slots && sum('copies') === expectedFollowerCount && sum('incomplete') + sum('moving') === 0;
   }
 
   #handle(name: string, role: PlacedRole, { key, slot, body }: OwnedCall): CallResult {
@@ -209,12 +209,12 @@ export class PlacedCluster {
     // A slot is partial if it began without the records of its last owner, because that node and its follower were both
     // gone.
     if (role.isPartial(slot)) this.count('partial');
-    const old = role.read(key) ?? new Uint8Array(0);
+    const oldValue = role.read(key) ?? new Uint8Array(0);
     const operation = bytesToText(body);
-    if (operation === 'read') return { answer: old };
-    if (operation === 'delete') return { answer: old, change: { value: undefined } };
-    const value = textToBytes([...bytesToList(old), operation].join());
-    if (!role.isStrict || !this.kind.isStrict) return { answer: value, change: { value } };
+    if (operation === 'read') return { answer: oldValue };
+    if (operation === 'delete') return { answer: oldValue, change: { value: undefined } };
+    const value = textToBytes([...bytesToList(oldValue), operation].join());
+    if (!role.isStrict || !this.config.isStrict) return { answer: value, change: { value } };
     // A slot of a role that has just become strict may still merge records from before. The checker allows that until
     // the slot has confirmed its first change in strict mode.
     return { answer: value, change: { value }, confirmed: () => this.checker.becameStrict(slot) };

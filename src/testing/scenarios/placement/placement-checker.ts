@@ -7,9 +7,9 @@
  * unique number, so lost, duplicated and resurrected changes are visible.
  */
 export class PlacementChecker {
-  readonly faults: string[] = [];
+  readonly violations: string[] = [];
   /** True while each side of a partition may have its own owner of a slot. */
-  isSplit = false;
+  allowsMultipleOwners = false;
   /** For each key, the numbers that any response has contained. */
   readonly #observed = new Map<string, Set<number>>();
   readonly #deleted = new Set<string>();
@@ -33,13 +33,13 @@ export class PlacementChecker {
     const wasDeleted = this.#deleted.has(key);
     if (!wasDeleted) this.#observed.set(key, observed);
     const before = [...observed];
-    const wasSplit = this.isSplit;
+    const wasSplit = this.allowsMultipleOwners;
     return (numbers) => {
       const seen = new Set(numbers);
       if (seen.size < numbers.length) this.fail(`a change of ${key} counted twice`);
       if (numbers.some((number) => this.#refused.has(number))) this.fail(`${key} has a change that did not run`);
       for (const number of numbers) observed.add(number);
-      if (wasSplit || this.isSplit) return;
+      if (wasSplit || this.allowsMultipleOwners) return;
       const missing = before.filter((number) => !seen.has(number));
       if (missing.length > 0) this.fail(`${key} lacks ${missing.slice(0, 5).join()}`);
       if (wasDeleted && seen.size > 0) this.fail(`${key} was deleted and is back`);
@@ -61,7 +61,7 @@ export class PlacementChecker {
    * Checks that a slot has only one owner while a handler runs. `nodes` are all nodes that would serve the slot now.
    */
   served(slot: number, nodes: readonly string[]): void {
-    if (nodes.length > 1 && !this.isSplit) this.fail(`slot ${slot} is served by ${nodes.join(' and ')}`);
+    if (nodes.length > 1 && !this.allowsMultipleOwners) this.fail(`slot ${slot} is served by ${nodes.join(' and ')}`);
   }
 
   /** Checks the fencing token that the owner of a strict slot uses. */
@@ -96,8 +96,8 @@ export class PlacementChecker {
   }
 
   fail(message: string): void {
-    if (this.faults.length < faultsMax) this.faults.push(`at ${this.#now().toFixed(0)} ms: ${message}`);
+    if (this.violations.length < violationsMax) this.violations.push(`at ${this.#now().toFixed(0)} ms: ${message}`);
   }
 }
 
-const faultsMax = 5;
+const violationsMax = 5;

@@ -46,7 +46,7 @@ async function run(seed: number): Promise<SimOutcome> {
   } catch (error) {
     checker.fail(String(error));
   }
-  const faults = checker.faults.length === 0 ? [] : [timeline.join(', '), ...checker.faults];
+  const faults = checker.violations.length === 0 ? [] : [timeline.join(', '), ...checker.violations];
   return toOutcome(cluster.sim.simulator, faults, cluster.counts);
 }
 

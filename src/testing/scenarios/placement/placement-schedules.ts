@@ -58,7 +58,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     else await cluster.stop(seed);
     // If the seed has handed slots to the new node, their owner now cannot reach any other node, which is a partition.
     const hasSlots = [...(cluster.nodes.get(unusedMachine)?.role.owned() ?? [])].length > 0;
-    if (isCut && hasSlots && !cluster.kind.isStrict) cluster.checker.isSplit = true;
+    if (isCut && hasSlots && !cluster.config.isStrict) cluster.checker.allowsMultipleOwners = true;
     clients.call(10);
     await cluster.pass(1500);
     faults.heal();
@@ -72,18 +72,18 @@ export const schedules: Readonly<Record<string, Schedule>> = {
   async pause(cluster) {
     const name = cluster.pick();
     const durationMs = 300 + cluster.random.below(cluster.random.below(2) === 0 ? 2000 : 12_000);
-    const endMs = pause(cluster, name, durationMs);
+    const endMs = pauseNode(cluster, name, durationMs);
     await cluster.pass(durationMs);
-    if (cluster.random.below(2) === 0) await join(cluster, [cluster.pick(name)]);
+    if (cluster.random.below(2) === 0) await addNode(cluster, [cluster.pick(name)]);
     await passUntil(cluster, endMs);
   },
 
   /** A paused node whose peers were all replaced must not conclude that it is alone. */
   async peersReplaced(cluster) {
-    if (cluster.nodes.size < 3) await join(cluster);
+    if (cluster.nodes.size < 3) await addNode(cluster);
     await cluster.awaitStable();
     const name = cluster.pick();
-    const endMs = pause(cluster, name, 16_000);
+    const endMs = pauseNode(cluster, name, 16_000);
     await cluster.sim.pass(12_000);
     for (const other of cluster.names.filter((one) => one !== name)) {
       await cluster.stop(other);
@@ -95,7 +95,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
 
   /** Restarts all nodes. The first one to come back must wait for the nodes that its data directory lists. */
   async powerFailure(cluster) {
-    if (!cluster.kind.isStored) return;
+    if (!cluster.config.isStored) return;
     const { names } = cluster;
     const isGraceful = cluster.random.below(3) === 0;
     if (isGraceful) for (const name of names) await cluster.stop(name);
@@ -140,7 +140,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     if (cluster.nodes.size === 2) cluster.allowSplit();
     faults.cut(from, cluster.pick(from));
     await cluster.pass(12_000);
-    if (cluster.nodes.size > 2 && cluster.random.below(2) === 0) await join(cluster);
+    if (cluster.nodes.size > 2 && cluster.random.below(2) === 0) await addNode(cluster);
     await cluster.pass(8000);
     faults.heal();
   },
@@ -165,15 +165,15 @@ export const schedules: Readonly<Record<string, Schedule>> = {
 
   /** A node joins, and another one fails or joins while the slots are moving. */
   async duringHandover(cluster, clients) {
-    await join(cluster);
+    await addNode(cluster);
     const isMoving = (): boolean =>
       [...cluster.nodes.values()].some(({ placement }) => placement.info()[0]?.moving !== 0);
     // Wait until slots begin to move, which is expected about 5 s after the join.
     await cluster.sim.pass(4900);
     await cluster.sim.simulator.runUntil(isMoving, 600);
     clients.call(10);
-    await cluster.pass(cluster.kind.isStored ? 40 : 8);
-    if (cluster.random.below(4) === 0) await join(cluster);
+    await cluster.pass(cluster.config.isStored ? 40 : 8);
+    if (cluster.random.below(4) === 0) await addNode(cluster);
     else cluster.kill(cluster.pick(), 'reset');
   },
 
@@ -183,7 +183,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     // be stalled until its next retransmission, and would make calls fail. The stall lasts at most as long as the cut
     // did, so waiting for as long as the run has lasted so far is enough.
     if (cluster.sim.network.faults.counts.piecesHeld > 0) await cluster.sim.pass(cluster.sim.simulator.now());
-    if (cluster.kind.isStrict && cluster.nodes.size < 3) await join(cluster);
+    if (cluster.config.isStrict && cluster.nodes.size < 3) await addNode(cluster);
     await cluster.awaitStable();
     cluster.expectsSuccess = true;
     for (const name of cluster.names) {
@@ -202,7 +202,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
    * immediately. Other nodes may reconnect before it.
    */
   async sessionLost(cluster, clients) {
-    if (!cluster.kind.isStrict) return;
+    if (!cluster.config.isStrict) return;
     const names = cluster.random.below(2) === 0 ? [cluster.pick()] : cluster.names;
     for (const name of names) cluster.registry.cutOff(name);
     await cluster.pass(2 * sessionMs, sessionMs / 2);
@@ -217,8 +217,8 @@ export const schedules: Readonly<Record<string, Schedule>> = {
   /** With three replicas, two of five nodes may fail concurrently or in sequence, and may return with empty disks. */
   async twoFail(cluster, clients) {
     const { random, sim } = cluster;
-    if (cluster.kind.copies < 3) return;
-    while (cluster.unusedMachine !== undefined) await join(cluster);
+    if (cluster.config.copies < 3) return;
+    while (cluster.unusedMachine !== undefined) await addNode(cluster);
     await cluster.awaitStable();
     const first = cluster.pick();
     const victims = [first, cluster.pick(first)];
@@ -238,11 +238,11 @@ export const schedules: Readonly<Record<string, Schedule>> = {
    * of mode.
    */
   async redefined(cluster, clients) {
-    const { random, kind } = cluster;
-    if (cluster.nodes.size < 3) await join(cluster);
+    const { random, config: kind } = cluster;
+    if (cluster.nodes.size < 3) await addNode(cluster);
     await cluster.awaitStable();
     const isStrict = random.below(4) === 0 ? kind.isStrict : !kind.isStrict;
-    cluster.kind = { ...kind, isStrict, copies: random.below(2) === 0 ? 2 : 3 };
+    cluster.config = { ...kind, isStrict, copies: random.below(2) === 0 ? 2 : 3 };
     // The index in `names` of the restart that is a crash. If it equals the number of nodes, a random node is appended,
     // and crashes after all have restarted. Any higher index means no crash.
     const crashAt = random.below(2 * cluster.nodes.size);
@@ -281,7 +281,7 @@ export const diskSchedules: Readonly<Record<string, Schedule>> = {
    * all waited for the registry.
    */
   async restoredFolder(cluster, clients) {
-    const { names, sim, kind } = cluster;
+    const { names, sim, config: kind } = cluster;
     const first = cluster.pick();
     const restored = names.length === 5 && kind.copies === 3 ? [first, cluster.pick(first)] : [first];
     const backups = restored.map((name) => [name, sim.disk(name).backUp()] as const);
@@ -318,13 +318,13 @@ export const diskSchedules: Readonly<Record<string, Schedule>> = {
   },
 };
 
-async function join(cluster: PlacedCluster, seeds?: readonly string[]): Promise<void> {
+async function addNode(cluster: PlacedCluster, seeds?: readonly string[]): Promise<void> {
   const { unusedMachine } = cluster;
   if (unusedMachine !== undefined) await cluster.start(unusedMachine, seeds);
 }
 
 /** Pauses a node, and returns the time at which it resumes. */
-function pause({ sim }: PlacedCluster, name: string, durationMs: number): number {
+function pauseNode({ sim }: PlacedCluster, name: string, durationMs: number): number {
   sim.network.machine(name).loop.stall(durationMs, 'timer');
   return sim.simulator.now() + durationMs;
 }

@@ -15,7 +15,7 @@ export class RegistryChecker {
   readonly #calls = new Map<string, HistoryCall<RegisterCall>[]>();
   /** The revision of each value that a client or a watch has seen. */
   readonly #revisions = new Map<string, number>();
-  readonly #guardedWrites: { readonly revision: number; readonly token: number }[] = [];
+  readonly #writesUnderLock: { readonly revision: number; readonly token: number }[] = [];
   /** The lock as the most recent client acquired it. It may have been released since. */
   #holder: CheckedLock | undefined;
 
@@ -23,7 +23,7 @@ export class RegistryChecker {
     return Math.max(0, ...this.#revisions.values());
   }
 
-  called(path: string, call: HistoryCall<RegisterCall>): void {
+  recordCall(path: string, call: HistoryCall<RegisterCall>): void {
     const calls = this.#calls.get(path) ?? [];
     this.#calls.set(path, calls);
     calls.push(call);
@@ -36,7 +36,7 @@ export class RegistryChecker {
     this.#revisions.set(value, revision);
   }
 
-  locked(lock: CheckedLock): void {
+  recordLockAcquired(lock: CheckedLock): void {
     const { token } = lock;
     // The lock can expire before its client learns that it has acquired it, for example during a pause. Another client
     // may hold it by now, so there is nothing to compare.
@@ -47,12 +47,12 @@ export class RegistryChecker {
   }
 
   /** Records that the registry accepted a write under the lock with this token. */
-  guarded(token: number, revision: number): void {
-    this.#guardedWrites.push({ token, revision });
+  recordAcceptedWrite(token: number, revision: number): void {
+    this.#writesUnderLock.push({ token, revision });
   }
 
   /** Records that the registry refused a write under this lock. */
-  fenced({ token, isHeld }: CheckedLock): void {
+  recordRefusedWrite({ token, isHeld }: CheckedLock): void {
     if (isHeld) this.faults.push(`the registry has ended the lock with token ${token}, but isHeld is true`);
   }
 
@@ -70,7 +70,7 @@ export class RegistryChecker {
       const verdict = checkLinearizable(registerModel, calls);
       if (verdict !== 'legal') this.faults.push(`the history of ${path} is ${verdict}`);
     }
-    const tokens = this.#guardedWrites
+    const tokens = this.#writesUnderLock
       .toSorted((left, right) => left.revision - right.revision)
       .map(({ token }) => token);
     if (tokens.some((token, index) => token < (tokens[index - 1] ?? 0))) {
@@ -80,15 +80,18 @@ export class RegistryChecker {
   }
 
   #checkWatch(events: readonly RegistryEvent[]): void {
-    const written = [...this.#revisions.values()];
+    const writeRevisions = [...this.#revisions.values()];
     let last = 0;
     for (const event of events) {
       const { revision } = event;
-      const before = last;
+      const previousRevision = last;
       last = revision;
       // A change event must have a higher revision than the one before, and no known write may lie between the two.
-      const isNext = revision > before && !written.some((other) => other > before && other < revision);
-      if (event.type !== 'snapshot' && !isNext) this.faults.push(`a watch went from revision ${before} to ${revision}`);
+      const isNext =
+        revision > previousRevision && !writeRevisions.some((other) => other > previousRevision && other < revision);
+      if (event.type !== 'snapshot' && !isNext) {
+        this.faults.push(`a watch went from revision ${previousRevision} to ${revision}`);
+      }
       for (const entry of event.type === 'snapshot' ? event.entries : event.changes) {
         if ('value' in entry) this.recordRevision(entry.value, entry.revision);
       }

@@ -36,7 +36,7 @@ export class RegistryLoad {
   readonly #subscriptions: Subscription[] = [];
   readonly #loops: Promise<void>[] = [];
   /** Logical clock that orders the starts and ends of calls for the linearizability check. */
-  #ticks = 0;
+  #logicalTime = 0;
   #isRunning = true;
 
   constructor(random: Random, pauseMsMax: number) {
@@ -96,7 +96,7 @@ export class RegistryLoad {
     const kind = this.#random.below(3);
     const entry = kind === 0 ? undefined : await this.#read(registry, path);
     if (kind === 1) return;
-    const start = this.#tick();
+    const start = this.#nextLogicalTime();
     const value = `value ${start}`;
     const expected = entry?.value ?? '';
     const call: RegisterCall = kind === 0 ? { type: 'write', value } : { type: 'write', value, expected };
@@ -105,26 +105,30 @@ export class RegistryLoad {
         value,
         await registry.put(path, value, kind === 0 ? {} : { ifRevision: entry?.revision ?? 0 }),
       );
-      this.#checker.called(path, { start, end: this.#tick(), call });
+      this.#checker.recordCall(path, { start, end: this.#nextLogicalTime(), call });
       this.counts.writes += 1;
     } catch (cause) {
       const error = ClusterError.from(cause, 'internal');
       // A write with an unknown outcome may take effect at any later time, so its call never ends in the history. Any
       // other failed write must have had no effect. Its value is recorded with revision 0, so that the checker reports
       // a violation if a client later sees the value with a real revision.
-      if (mayHaveRun(error)) this.#checker.called(path, { start, end: Infinity, call });
+      if (mayHaveRun(error)) this.#checker.recordCall(path, { start, end: Infinity, call });
       else this.#checker.recordRevision(value, 0);
       if (error.code !== 'conflict') throw error;
-      this.#checker.called(path, { start, end: this.#tick(), call: { type: 'refused', expected } });
+      this.#checker.recordCall(path, { start, end: this.#nextLogicalTime(), call: { type: 'refused', expected } });
       this.counts.conflicts += 1;
     }
   }
 
   async #read(registry: Registry, path: string): Promise<RegistryEntry | undefined> {
-    const start = this.#tick();
+    const start = this.#nextLogicalTime();
     const entry = await registry.get(path);
     if (entry !== undefined) this.#checker.recordRevision(entry.value, entry.revision);
-    this.#checker.called(path, { start, end: this.#tick(), call: { type: 'read', value: entry?.value ?? '' } });
+    this.#checker.recordCall(path, {
+      start,
+      end: this.#nextLogicalTime(),
+      call: { type: 'read', value: entry?.value ?? '' },
+    });
     this.counts.reads += 1;
     return entry;
   }
@@ -136,22 +140,22 @@ export class RegistryLoad {
   async #useLock({ registry, clock }: LoadClient): Promise<void> {
     const lock = await registry.lock('load', { waitMs: 4000 });
     const { token } = lock;
-    this.#checker.locked(lock);
+    this.#checker.recordLockAcquired(lock);
     this.counts.locks += 1;
     try {
       await sleep(clock, this.#random.below(2 * this.#pauseMsMax));
-      this.#checker.guarded(token, await registry.put('/load/guarded', String(token), { lock }));
+      this.#checker.recordAcceptedWrite(token, await registry.put('/load/guarded', String(token), { lock }));
     } catch (error) {
       if (ClusterError.from(error, 'internal').code !== 'conflict') throw error;
-      this.#checker.fenced(lock);
+      this.#checker.recordRefusedWrite(lock);
       this.counts.fenced += 1;
     } finally {
       await lock.release();
     }
   }
 
-  #tick(): number {
-    this.#ticks += 1;
-    return this.#ticks;
+  #nextLogicalTime(): number {
+    this.#logicalTime += 1;
+    return this.#logicalTime;
   }
 }

@@ -31,7 +31,7 @@ class RegistryRun {
    */
   readonly #machines: readonly string[];
   readonly #counts: Record<string, number> = {};
-  readonly #down = new Set<string>();
+  readonly #killedMachines = new Set<string>();
   /**
    * True if the run corrupts a voter's log, and false if it adds and removes voters. It never does both: a removal
    * could leave only two voters, and the corruption of one would then cost the majority.
@@ -39,7 +39,7 @@ class RegistryRun {
   readonly #corruptsLog: boolean;
 
   /** The faults that a step can inject, by the name under which they are counted. */
-  readonly #faults: Readonly<Record<string, (voter: string) => void>> = {
+  readonly #faultInjectors: Readonly<Record<string, (voter: string) => void>> = {
     kills: (voter) => this.#kill(voter, 'process'),
     powerFailures: (voter) => this.#kill(voter, 'power'),
     blackouts: () => {
@@ -79,10 +79,10 @@ class RegistryRun {
     const lab = this.#lab;
     const load = new RegistryLoad(this.#random.fork('load'), 600);
     await this.#runWithFaults(load).catch((error: unknown) => lab.faults.push(errorText(error)));
-    for (const { name, error } of lab.errors) if (error !== undefined) this.#expectDiskError(name, error);
-    const faults = [...lab.faults, ...load.findViolations()];
+    for (const { name, error } of lab.errors) if (error !== undefined) this.#reportUnlessDiskError(name, error);
+    const violations = [...lab.faults, ...load.findViolations()];
     const counts = { ...this.#counts, ...load.counts, terms: lab.leaders.size };
-    return toOutcome(lab.simulator, faults, counts);
+    return toOutcome(lab.simulator, violations, counts);
   }
 
   async #runWithFaults(load: RegistryLoad): Promise<void> {
@@ -99,7 +99,7 @@ class RegistryRun {
     });
     for (let step = 0; step < steps; step += 1) {
       await lab.simulator.runAsync(random.below(1500));
-      this.#step();
+      this.#takeRandomStep();
     }
     this.#heal();
     // Heal again at each poll. A disk call that was hit by a fault may fail only after the first healing. If its server
@@ -119,14 +119,14 @@ class RegistryRun {
    * Heals all faults (30%), injects one (50%), or else corrupts a log or changes the voters. The target is the leader
    * in half of the steps, and otherwise a random machine.
    */
-  #step(): void {
+  #takeRandomStep(): void {
     const random = this.#random;
     const voter =
       (random.below(2) === 0 ? this.#lab.leader?.status.node : undefined) ?? pickRandom(this.#random, this.#machines);
     const kind = random.below(10);
     if (kind < 3) this.#heal();
     else if (kind >= 5) {
-      const [name, fault] = pickRandom(this.#random, Object.entries(this.#faults));
+      const [name, fault] = pickRandom(this.#random, Object.entries(this.#faultInjectors));
       addCount(this.#counts, name);
       fault(voter);
     } else if (this.#corruptsLog) this.#corruptLog(voter);
@@ -150,12 +150,12 @@ class RegistryRun {
   }
 
   #pause(name: string): void {
-    if (!this.#down.has(name)) this.#lab.network.machine(name).loop.pause(1 + this.#random.below(4000));
+    if (!this.#killedMachines.has(name)) this.#lab.network.machine(name).loop.pause(1 + this.#random.below(4000));
   }
 
   #kill(name: string, how: 'process' | 'power'): void {
     this.#lab.kill(name, how);
-    this.#down.add(name);
+    this.#killedMachines.add(name);
   }
 
   #heal(): void {
@@ -165,18 +165,18 @@ class RegistryRun {
       const { totalBytes } = healthyDisk();
       Object.assign(network.machine(name).disk.faults, { writeFailPercent: 0, syncFailPercent: 0, totalBytes });
       // Restart only killed voters. After a full or failing disk, a voter must recover without a restart.
-      if (this.#down.delete(name)) this.#start(name);
+      if (this.#killedMachines.delete(name)) this.#start(name);
     }
   }
 
   #start(name: string): void {
     this.#lab.start(name).catch((error: unknown) => {
-      this.#expectDiskError(name, error);
+      this.#reportUnlessDiskError(name, error);
       this.#kill(name, 'power');
     });
   }
 
-  #expectDiskError(name: string, error: unknown): void {
+  #reportUnlessDiskError(name: string, error: unknown): void {
     if (!['disk-failed', 'disk-full'].includes(ClusterError.from(error, 'internal').code)) {
       this.#lab.faults.push(`${name}: ${errorText(error)}`);
     }

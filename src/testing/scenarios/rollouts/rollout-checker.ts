@@ -21,7 +21,7 @@ export class RolloutChecker {
   readonly faults: string[] = [];
   /** The largest number of devices that had an open order concurrently. */
   openMax = 0;
-  repeats = 0;
+  repeatedOrderCount = 0;
   readonly #limits: RolloutLimits;
   readonly #orderIds = new Map<string, string>();
   /** The devices that have reported progress. An order may be repeated until then, but not afterwards. */
@@ -42,7 +42,7 @@ export class RolloutChecker {
     const firstOrderId = this.#orderIds.get(device);
     if (this.#withProgress.has(device)) this.faults.push(`${device} got an order after its progress`);
     if (firstOrderId !== undefined) {
-      this.repeats += 1;
+      this.repeatedOrderCount += 1;
       if (firstOrderId !== id) this.faults.push(`${device} got the order ${id} after ${firstOrderId}`);
       return;
     }
@@ -68,12 +68,12 @@ export class RolloutChecker {
   /** Checks the final status of a rollout that must reach every device. */
   checkDone(
     { state }: Pick<RolloutStatus, 'state'>,
-    rows: readonly RolloutDevice[],
+    reportedDevices: readonly RolloutDevice[],
     outcomes: ReadonlyMap<string, DeviceOutcome>,
   ): void {
-    const states = new Map(rows.map((row) => [row.device, row.state]));
+    const states = new Map(reportedDevices.map((row) => [row.device, row.state]));
     if (state !== 'done') this.faults.push(`the rollout is ${state} and not done`);
-    if (rows.length > states.size) this.faults.push('a device is listed twice');
+    if (reportedDevices.length > states.size) this.faults.push('a device is listed twice');
     for (const [device, outcome] of outcomes) {
       const reported = states.get(device) ?? 'missing';
       if (outcome === 'had' && this.#orderIds.has(device)) {
@@ -87,12 +87,12 @@ export class RolloutChecker {
   }
 
   /** Checks that a rollout with too many failing devices halted in its first wave. */
-  checkHalted({ state, wave }: Pick<RolloutStatus, 'state' | 'wave'>, firstWave: number): void {
+  checkHalted({ state, wave }: Pick<RolloutStatus, 'state' | 'wave'>, firstWaveSize: number): void {
     if (state !== 'halted' || wave !== 1) {
       this.faults.push(`the rollout is ${state} in wave ${wave}, and not halted in the first`);
     }
-    if (this.ordered > firstWave) {
-      this.faults.push(`${this.ordered} devices got an order, but the first wave has ${firstWave}`);
+    if (this.ordered > firstWaveSize) {
+      this.faults.push(`${this.ordered} devices got an order, but the first wave has ${firstWaveSize}`);
     }
   }
 }

@@ -43,7 +43,7 @@ export function runRollout(seed: number, plan: RolloutPlan): Promise<SimOutcome>
 
 const names = ['n1', 'n2', 'n3'];
 /** Time that a device has to finish its update. After that, its order no longer counts towards `atOnce`. */
-const timeoutMs = 90_000;
+const orderTimeoutMs = 90_000;
 /**
  * How much earlier the checker lets an order expire. The leader starts the timeout before the device receives the
  * order, and the clocks of the nodes differ. Without this tolerance, the checker would still count an expired order
@@ -64,21 +64,21 @@ class RolloutRun {
   readonly #counts: Record<string, number> = {};
 
   constructor(seed: number, plan: RolloutPlan) {
-    const { copies, ...plain } = withReplication(names);
+    const { copies, ...optionsWithoutCopies } = withReplication(names);
     this.#plan = plan;
     this.#cluster = new SimCluster(seed, names);
     this.#fleet = new SimFleet(this.#cluster);
     this.#random = this.#cluster.simulator.random.fork('rollouts');
     // Only even seeds use replication (`copies`).
-    this.#options = seed % 2 === 0 && copies !== undefined ? { ...plain, copies } : plain;
-    this.#checker = new RolloutChecker({ atOnce: plan.atOnce, timeoutMs: timeoutMs - deadlineSlackMs });
+    this.#options = seed % 2 === 0 && copies !== undefined ? { ...optionsWithoutCopies, copies } : optionsWithoutCopies;
+    this.#checker = new RolloutChecker({ atOnce: plan.atOnce, timeoutMs: orderTimeoutMs - deadlineSlackMs });
     for (const name of names) this.#cluster.network.machine(name, { wallClockOffsetMs: this.#random.below(1000) });
   }
 
   async run(): Promise<SimOutcome> {
     const { faults } = this.#checker;
     await this.#runScenario().catch((error: unknown) => faults.push(errorText(error)));
-    const { ordered, repeats, openMax } = this.#checker;
+    const { ordered, repeatedOrderCount: repeats, openMax } = this.#checker;
     return toOutcome(this.#cluster.simulator, faults, { ...this.#counts, ordered, repeats, openMax });
   }
 
@@ -109,7 +109,7 @@ class RolloutRun {
       return device.version === '2' ? 'updated' : 'failed';
     };
     const outcomes = new Map(this.#devices.map((device) => [device.name, outcomeOf(device)]));
-    return checker.checkDone(status, await cluster.settle(this.#readRows()), outcomes);
+    return checker.checkDone(status, await cluster.settle(this.#readDeviceStatuses()), outcomes);
   }
 
   /** Creates and connects the devices. Returns those that stay offline at first. */
@@ -143,15 +143,25 @@ class RolloutRun {
       if (index % 200 === 0) await this.#cluster.pass(100);
     }
     // Register the devices that have never connected, so that the rollout includes them.
-    await this.#cluster.settle(Promise.all(offlineDevices.map(({ name }) => this.#node().devices.put(name))));
+    await this.#cluster.settle(
+      Promise.all(offlineDevices.map(({ name }) => this.#randomRunningNode().devices.put(name))),
+    );
     await this.#cluster.pass(2000);
     return offlineDevices;
   }
 
   async #startRollout(): Promise<void> {
     const { atOnce, firstWave, isBadFirmware } = this.#plan;
-    const { files, resources } = this.#node();
-    const fields = { kind: 'rollout', name: 'two', product: 'lamp', file: 'lamp.bin', version: '2', atOnce, timeoutMs };
+    const { files, resources } = this.#randomRunningNode();
+    const fields = {
+      kind: 'rollout',
+      name: 'two',
+      product: 'lamp',
+      file: 'lamp.bin',
+      version: '2',
+      atOnce,
+      timeoutMs: orderTimeoutMs,
+    };
     const limits = { waves: [firstWave, '50%'], ...(!isBadFirmware && { failedMax: '100%' }) };
     await this.#cluster.settle(files.put('lamp.bin', new Uint8Array(100)));
     await this.#cluster.settle(
@@ -166,9 +176,9 @@ class RolloutRun {
     const { devices, isBadFirmware } = this.#plan;
     // Wait for at most 85% of the devices, because the others may be offline or need no order. Bad firmware may halt
     // the rollout before the count is reached, so the wait is short in that case.
-    const count = Math.min(checker.ordered + afterOrders, Math.floor(0.85 * devices));
+    const ordersBeforeKill = Math.min(checker.ordered + afterOrders, Math.floor(0.85 * devices));
     if (state === 'running') {
-      await cluster.simulator.runUntil(() => checker.ordered > count, isBadFirmware ? 15_000 : waitMaxMs);
+      await cluster.simulator.runUntil(() => checker.ordered > ordersBeforeKill, isBadFirmware ? 15_000 : waitMaxMs);
     }
     // `reset` kills the process and resets its connections, and `silent` makes the machine disappear without notice.
     // `power` also loses unsynced data, and `alone` isolates the node before the kill.
@@ -204,18 +214,20 @@ class RolloutRun {
   }
 
   #status(): Promise<RolloutStatus> {
-    return this.#cluster.settle(this.#node().rollouts.status('two'));
+    return this.#cluster.settle(this.#randomRunningNode().rollouts.status('two'));
   }
 
-  async #readRows(): Promise<readonly RolloutDevice[]> {
-    const { rollouts } = this.#node();
-    const rows: RolloutDevice[] = [];
+  async #readDeviceStatuses(): Promise<readonly RolloutDevice[]> {
+    const { rollouts } = this.#randomRunningNode();
+    const deviceStatuses: RolloutDevice[] = [];
     const limit = Math.min(500, Math.ceil(this.#plan.devices / 7));
-    for await (const page of eachPage((after) => rollouts.devices('two', { after, limit }))) rows.push(...page.devices);
-    return rows;
+    for await (const page of eachPage((after) => rollouts.devices('two', { after, limit }))) {
+      deviceStatuses.push(...page.devices);
+    }
+    return deviceStatuses;
   }
 
-  #node(): ClusterNode {
+  #randomRunningNode(): ClusterNode {
     return this.#cluster.node(pickRandom(this.#random, [...this.#runningNodes]));
   }
 }

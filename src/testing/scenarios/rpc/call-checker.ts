@@ -25,7 +25,7 @@ const lateMaxMs = 25;
 export class CallChecker {
   readonly faults: string[] = [];
   /** How often the non-idempotent method ran for each call, by the unique id of the call. */
-  readonly #ran = new Map<number, number>();
+  readonly #runCountByCall = new Map<number, number>();
   readonly #now: () => number;
 
   constructor(now: () => number) {
@@ -33,23 +33,23 @@ export class CallChecker {
   }
 
   /** Records one run of a non-idempotent method. */
-  ran(job: number): void {
-    const times = (this.#ran.get(job) ?? 0) + 1;
-    this.#ran.set(job, times);
-    if (times > 1) this.fail(`job ${job} ran ${times} times`);
+  recordRun(callId: number): void {
+    const times = (this.#runCountByCall.get(callId) ?? 0) + 1;
+    this.#runCountByCall.set(callId, times);
+    if (times > 1) this.fail(`job ${callId} ran ${times} times`);
   }
 
   /** Checks the order of a stream's items, which count up from 1. */
-  gotItem(item: number, last: number): void {
-    if (item !== last + 1) this.fail(`item ${item} after ${last}`);
+  checkItemOrder(item: number, previousItem: number): void {
+    if (item !== previousItem + 1) this.fail(`item ${item} after ${previousItem}`);
   }
 
-  settled(kind: string, tookMs: number, timeoutMs: number): void {
-    if (tookMs > timeoutMs + lateMaxMs) this.fail(`${kind} took ${tookMs} ms of ${timeoutMs}`);
+  checkDuration(method: string, tookMs: number, timeoutMs: number): void {
+    if (tookMs > timeoutMs + lateMaxMs) this.fail(`${method} took ${tookMs} ms of ${timeoutMs}`);
   }
 
-  rejected(kind: string, error: unknown): void {
-    if (!(error instanceof ClusterError)) this.fail(`${kind} threw ${String(error)}`);
+  checkErrorType(method: string, error: unknown): void {
+    if (!(error instanceof ClusterError)) this.fail(`${method} threw ${String(error)}`);
   }
 
   checkLeftovers({ open, nodes, streams, itemsWithoutCredit }: CallLeftovers): void {
@@ -59,8 +59,8 @@ export class CallChecker {
     }
     // Some streams remain without any call: each node keeps one open to every other node, to replicate the tables in
     // which it announces its services. Each stream is counted at both of its ends.
-    const idle = 2 * nodes.length * (nodes.length - 1);
-    if (streams !== idle) this.fail(`${streams} streams are open, not ${idle}`);
+    const expectedStreams = 2 * nodes.length * (nodes.length - 1);
+    if (streams !== expectedStreams) this.fail(`${streams} streams are open, not ${expectedStreams}`);
     if (itemsWithoutCredit > 0) this.fail('items were sent without credit');
   }
 

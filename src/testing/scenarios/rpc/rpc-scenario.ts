@@ -125,7 +125,7 @@ class RpcRun {
   #serve(rpc: NodeRpc): void {
     rpc.register(worker, {
       once: async (job) => {
-        this.#checker.ran(job.id);
+        this.#checker.recordRun(job.id);
         return this.#work(job);
       },
       again: (job) => this.#work(job),
@@ -185,7 +185,7 @@ class RpcRun {
     let last = 0;
     const leaveAt = this.#random.below(4) === 0 ? 1 + this.#random.below(30) : Number.POSITIVE_INFINITY;
     for await (const item of items) {
-      this.#checker.gotItem(item, last);
+      this.#checker.checkItemOrder(item, last);
       last = item;
       if (item >= leaveAt) return;
     }
@@ -200,12 +200,12 @@ class RpcRun {
       addCount(this.#outcomes, key);
       // Mix the outcome into the fingerprint of the run, by which two runs of one seed are compared.
       this.#simulator.mark(key.length);
-      this.#checker.settled(kind, this.#simulator.now() - startedAt, timeoutMs);
+      this.#checker.checkDuration(kind, this.#simulator.now() - startedAt, timeoutMs);
     };
     promise.then(
       () => settle('ok'),
       (error: unknown) => {
-        this.#checker.rejected(kind, error);
+        this.#checker.checkErrorType(kind, error);
         settle(error instanceof ClusterError ? error.code : 'other');
       },
     );

@@ -7,12 +7,12 @@ import {
   type ActionRun,
   replicationMaxMs,
   wasDelayed,
-  isLostWith,
-  latestMs,
+  mayHaveLostEvent,
+  latestAcceptableMs,
   type Outage,
   type RuleHistory,
   slackMs,
-  type TakenEvent,
+  type ProcessedEvent,
   tieMs,
 } from './rule-history.js';
 
@@ -31,7 +31,7 @@ interface SideState {
 }
 
 /** A node of the search: one possible explanation of a prefix of the history. */
-interface Replay {
+interface SearchNode {
   /** Index of the next event to replay, in the history's list of processed events. */
   readonly next: number;
   /** The side of the majority, or the whole cluster while there is no partition. */
@@ -61,7 +61,7 @@ type Side = 'main' | 'apart';
  *   heals, one of the two states wins (`#endPartition`). If the isolated node had to start from an empty state, the
  *   majority normally wins. Otherwise the state with the newest event does.
  *
- * Each step returns the possible successors of an immutable `Replay`. An empty list is a dead end.
+ * Each step returns the possible successors of an immutable `SearchNode`. An empty list is a dead end.
  */
 export class KeyReplay {
   readonly #key: string;
@@ -77,7 +77,7 @@ export class KeyReplay {
   constructor(plan: RulePlan, key: string, history: RuleHistory) {
     this.#key = key;
     this.#history = history;
-    this.#partition = history.outages.find(({ apart }) => apart !== undefined);
+    this.#partition = history.outages.find(({ isolatedNode: apart }) => apart !== undefined);
     this.#machine = new RuleMachine(plan, {
       join: () => undefined,
       count: () => undefined,
@@ -96,7 +96,7 @@ export class KeyReplay {
     // A rule with a schedule (`nextAt`) has a timer from the start, without any event.
     if (this.#machine.plan.nextAt !== undefined) this.#machine.watch(state, this.#history.startMs);
     const main = { state, lastRun: -1, counted: [] };
-    const stack: Replay[] = [{ next: 0, main, apart: undefined, mergedMs: undefined, explained: [] }];
+    const stack: SearchNode[] = [{ next: 0, main, apart: undefined, mergedMs: undefined, explained: [] }];
     const seen = new Set<string>();
     for (let replay = stack.pop(); replay !== undefined; replay = stack.pop()) {
       const text = JSON.stringify(replay);
@@ -115,40 +115,40 @@ export class KeyReplay {
    * True if all events are consumed, the partition is over, no timer is overdue, each sent event was processed or
    * excusably lost, and each action run is matched.
    */
-  #explainsHistory(replay: Replay): boolean {
-    const { sent, taken, runs, outages, endMs } = this.#history;
+  #explainsHistory(replay: SearchNode): boolean {
+    const { sent, processed: taken, runs, outages, endMs } = this.#history;
     if (replay.next < taken.length || replay.apart !== undefined) return false;
     if (this.#machine.dueMs(replay.main.state) <= endMs - slackMs) return false;
     const lost = sent.find(
-      ({ to, sentMs }, index) => !replay.main.counted.includes(index) && !isLostWith(outages, to, sentMs),
+      ({ to, sentMs }, index) => !replay.main.counted.includes(index) && !mayHaveLostEvent(outages, to, sentMs),
     );
-    const extra = runs.find((_run, index) => !replay.explained.includes(index));
+    const unmatchedRun = runs.find((_run, index) => !replay.explained.includes(index));
     if (lost !== undefined) this.#recordDeadEnd(replay, `the event ${this.#describe(lost.value, lost.sentMs)} is lost`);
-    else if (extra !== undefined) {
-      this.#recordDeadEnd(replay, `${this.#describe(extra.output, extra.atMs)} is too much`);
+    else if (unmatchedRun !== undefined) {
+      this.#recordDeadEnd(replay, `${this.#describe(unmatchedRun.output, unmatchedRun.atMs)} is too much`);
     }
-    return lost === undefined && extra === undefined;
+    return lost === undefined && unmatchedRun === undefined;
   }
 
   /** Skips the next event, if its owner died before replicating it. */
-  #skipLostEvent(replay: Replay): Replay[] {
-    const taken = this.#history.taken[replay.next];
+  #skipLostEvent(replay: SearchNode): SearchNode[] {
+    const taken = this.#history.processed[replay.next];
     const isLost = this.#history.outages.some(
       ({ dead, fromMs }) =>
         taken !== undefined &&
         dead.includes(taken.owner) &&
-        taken.takenMs <= fromMs &&
-        taken.takenMs >= fromMs - replicationMaxMs,
+        taken.processedMs <= fromMs &&
+        taken.processedMs >= fromMs - replicationMaxMs,
     );
     return isLost ? [{ ...replay, next: replay.next + 1 }] : [];
   }
 
   /** Feeds the next event to one side, if it may be processed there now. */
-  #feedEvent(replay: Replay, side: Side): Replay[] {
-    const taken = this.#history.taken[replay.next];
+  #feedEvent(replay: SearchNode, side: Side): SearchNode[] {
+    const taken = this.#history.processed[replay.next];
     const sideState = replay[side];
-    if (taken === undefined || sideState === undefined || this.#isMergeDue(replay, taken.takenMs)) return [];
-    if (side === 'apart' && taken.owner !== this.#partition?.apart) return [];
+    if (taken === undefined || sideState === undefined || this.#isMergeDue(replay, taken.processedMs)) return [];
+    if (side === 'apart' && taken.owner !== this.#partition?.isolatedNode) return [];
     const { value, sentMs } = taken.event;
     const index = this.#history.sent.indexOf(taken.event);
     if (sideState.counted.includes(index)) {
@@ -173,43 +173,45 @@ export class KeyReplay {
   }
 
   /** Fires the next timer of one side, if it may come before the next event. */
-  #fireTimer(replay: Replay, side: Side): Replay[] {
+  #fireTimer(replay: SearchNode, side: Side): SearchNode[] {
     const sideState = replay[side];
     if (sideState === undefined) return [];
     // A timer cannot fire before the key's last event. The model can still report an earlier due time, because an event
     // with an old timestamp can open a window whose end has already passed.
     //
     // A merge can end alarms (`ended`), and each of them needs an output. Those outputs are due from `mergedMs` on.
-    const { usedMs, ended } = sideState.state;
+    const { usedMs: lastEventMs, ended: alarmsEndedByMerge } = sideState.state;
     const dueMs = Math.max(
       this.#machine.dueMs(sideState.state),
-      usedMs,
-      ended === undefined ? 0 : (replay.mergedMs ?? 0),
+      lastEventMs,
+      alarmsEndedByMerge === undefined ? 0 : (replay.mergedMs ?? 0),
     );
-    const nextEvent = this.#history.taken
+    const nextEvent = this.#history.processed
       .slice(replay.next)
-      .find(({ owner }) => replay.apart === undefined || side === 'main' || owner === this.#partition?.apart);
+      .find(({ owner }) => replay.apart === undefined || side === 'main' || owner === this.#partition?.isolatedNode);
     const untilMs = nextEvent === undefined ? this.#history.endMs : this.#timersUntilMs(nextEvent, sideState.state);
-    if (ended === undefined && (dueMs > untilMs || this.#isMergeDue(replay, dueMs))) return [];
+    if (alarmsEndedByMerge === undefined && (dueMs > untilMs || this.#isMergeDue(replay, dueMs))) return [];
     const state = copyState(sideState.state);
     this.#machine.advance(state, dueMs);
     return this.#match({ ...replay, [side]: { ...sideState, state } }, side, dueMs);
   }
 
   /** Returns the time up to which timers may fire before this event. */
-  #timersUntilMs(taken: TakenEvent, { usedMs }: KeyState): number {
-    return Math.max(wasDelayed(this.#history.outages, taken) ? taken.takenMs : taken.arrivedMs, usedMs) + tieMs;
+  #timersUntilMs(taken: ProcessedEvent, { usedMs: lastEventMs }: KeyState): number {
+    return (
+      Math.max(wasDelayed(this.#history.outages, taken) ? taken.processedMs : taken.arrivedMs, lastEventMs) + tieMs
+    );
   }
 
   /**
    * Starts the partition. The isolated node continues with what it had of the key: the state from just before the cut,
    * or nothing.
    */
-  #startPartition(replay: Replay): Replay[] {
-    const { taken } = this.#history;
+  #startPartition(replay: SearchNode): SearchNode[] {
+    const { processed: taken } = this.#history;
     const fromMs = this.#partition?.fromMs;
     if (fromMs === undefined || replay.apart !== undefined || replay.mergedMs !== undefined) return [];
-    const [beforeMs, afterMs] = [taken[replay.next - 1]?.takenMs ?? 0, taken[replay.next]?.takenMs ?? Infinity];
+    const [beforeMs, afterMs] = [taken[replay.next - 1]?.processedMs ?? 0, taken[replay.next]?.processedMs ?? Infinity];
     // The sides can diverge only around the start of the partition. The isolated node may lack the changes of the last
     // `replicationMaxMs` before it.
     if (beforeMs > fromMs + tieMs || afterMs < fromMs - replicationMaxMs) return [];
@@ -223,20 +225,20 @@ export class KeyReplay {
   }
 
   /** Ends the partition, with each side whose state may win. */
-  #endPartition(replay: Replay): Replay[] {
+  #endPartition(replay: SearchNode): SearchNode[] {
     const { main, apart } = replay;
     if (apart === undefined) return [];
     const { sent, outages } = this.#history;
     // An event that was sent to the isolated node may count on the losing side only. If there is such an event, accept
     // the events of both sides as processed. Otherwise the winner must have processed every event itself.
-    const mayHaveSentToBoth = sent.some(({ to, sentMs }) => isLostWith(outages, to, sentMs));
+    const mayHaveSentToBoth = sent.some(({ to, sentMs }) => mayHaveLostEvent(outages, to, sentMs));
     const mergedMs = this.#partition?.fromMs;
-    const merge = (newest: SideState, other: SideState): Replay[] => {
-      if (this.#hasOnlyCompleteState(other, newest)) return [];
-      if (!this.#hasOnlyCompleteState(newest, other) && newest.state.usedMs < other.state.usedMs - tieMs) return [];
-      const state = copyState(newest.state);
-      mergeAlarms(state, other.state);
-      const counted = mayHaveSentToBoth ? [...new Set([...main.counted, ...apart.counted])] : newest.counted;
+    const merge = (winner: SideState, loser: SideState): SearchNode[] => {
+      if (this.#winsByCompleteness(loser, winner)) return [];
+      if (!this.#winsByCompleteness(winner, loser) && winner.state.usedMs < loser.state.usedMs - tieMs) return [];
+      const state = copyState(winner.state);
+      mergeAlarms(state, loser.state);
+      const counted = mayHaveSentToBoth ? [...new Set([...main.counted, ...apart.counted])] : winner.counted;
       return [{ ...replay, main: { ...main, state, counted }, apart: undefined, mergedMs }];
     };
     return [...merge(main, apart), ...merge(apart, main)];
@@ -246,18 +248,18 @@ export class KeyReplay {
    * True if the first side wins the merge even if `other` has a newer event. That is so if `other` started from an
    * empty state, the first side has a state worth storing, and the rule depends on earlier events.
    */
-  #hasOnlyCompleteState({ state }: SideState, other: SideState): boolean {
+  #winsByCompleteness({ state }: SideState, other: SideState): boolean {
     const isStored = !state.isBlank || this.#machine.dueMs(state) < Infinity;
     return isStored && other.isPartial === true && needsHistory(this.#machine.plan);
   }
 
   /** True if the partition has ended before `atMs`, so that the sides must merge first. */
-  #isMergeDue({ apart }: Replay, atMs: number): boolean {
+  #isMergeDue({ apart }: SearchNode, atMs: number): boolean {
     return apart !== undefined && atMs > (this.#partition?.untilMs ?? 0);
   }
 
   /** Matches each output of the last step with a run of the cluster. */
-  #match(stepped: Replay, side: Side, dueMs: number): Replay[] {
+  #match(stepped: SearchNode, side: Side, dueMs: number): SearchNode[] {
     let replays = [stepped];
     for (const output of this.#outputs.splice(0)) {
       replays = replays.flatMap((replay) => this.#matchOne(replay, side, output, dueMs));
@@ -265,11 +267,11 @@ export class KeyReplay {
     return replays;
   }
 
-  #matchOne(replay: Replay, side: Side, output: unknown, dueMs: number): Replay[] {
+  #matchOne(replay: SearchNode, side: Side, output: unknown, dueMs: number): SearchNode[] {
     const { runs, outages } = this.#history;
     const sideState = replay[side] ?? replay.main;
-    const untilMs = latestMs(outages, dueMs);
-    const matches: Replay[] = [];
+    const untilMs = latestAcceptableMs(outages, dueMs);
+    const matches: SearchNode[] = [];
     for (const [index, run] of runs.entries()) {
       // The run must follow the last matched one, and lie between shortly before the due time and the latest acceptable
       // time.
@@ -289,7 +291,7 @@ export class KeyReplay {
     return this.#recordDeadEnd(replay, `expected ${this.#describe(output, dueMs)}, got ${got}`);
   }
 
-  #recordDeadEnd({ next, explained }: Replay, text: string): Replay[] {
+  #recordDeadEnd({ next, explained }: SearchNode, text: string): SearchNode[] {
     const progress = next + explained.length;
     if (progress > this.#bestFailure.progress) this.#bestFailure = { progress, text };
     return [];

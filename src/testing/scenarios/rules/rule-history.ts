@@ -22,12 +22,12 @@ export interface SentEvent {
 }
 
 /** An event that an owner of its key has processed. */
-export interface TakenEvent {
+export interface ProcessedEvent {
   readonly event: SentEvent;
   readonly owner: string;
   /** When the event first reached the rule on any node. The event retains this time when it is forwarded. */
   readonly arrivedMs: number;
-  readonly takenMs: number;
+  readonly processedMs: number;
 }
 
 /** A period with an injected fault. Outputs that are due during it may be delayed until its end. */
@@ -42,7 +42,7 @@ export interface Outage {
    */
   readonly slow: readonly string[];
   /** The node that continued alone, as one side of a partition. */
-  readonly apart: string | undefined;
+  readonly isolatedNode: string | undefined;
 }
 
 /** Everything that happened to a rule in a cluster. Each list is in chronological order. */
@@ -50,7 +50,7 @@ export interface RuleHistory {
   readonly startMs: number;
   readonly endMs: number;
   readonly sent: readonly SentEvent[];
-  readonly taken: readonly TakenEvent[];
+  readonly processed: readonly ProcessedEvent[];
   readonly runs: readonly ActionRun[];
   readonly outages: readonly Outage[];
 }
@@ -74,21 +74,21 @@ export const replicationMaxMs = 200;
  * True if `node` may have lost an event that it received at `atMs`: it was dead, or died before its follower had the
  * change.
  */
-export function isLostWith(outages: readonly Outage[], node: string | undefined, atMs: number): boolean {
+export function mayHaveLostEvent(outages: readonly Outage[], node: string | undefined, atMs: number): boolean {
   return outages.some(
     ({ fromMs, untilMs, dead }) => dead.includes(node ?? '') && atMs >= fromMs - replicationMaxMs && atMs <= untilMs,
   );
 }
 
 /** True if the event was in flight while the node to which it was sent was slow. */
-export function wasDelayed(outages: readonly Outage[], { event, takenMs }: TakenEvent): boolean {
+export function wasDelayed(outages: readonly Outage[], { event, processedMs: takenMs }: ProcessedEvent): boolean {
   return outages.some(
     ({ slow, fromMs, untilMs }) => slow.includes(event.to ?? '') && takenMs >= fromMs && event.sentMs <= untilMs,
   );
 }
 
 /** Returns the latest acceptable time for something that is due at `dueMs`, given the outages. */
-export function latestMs(outages: readonly Outage[], dueMs: number): number {
+export function latestAcceptableMs(outages: readonly Outage[], dueMs: number): number {
   const ends = outages.filter(({ fromMs }) => dueMs >= fromMs - slackMs).map(({ untilMs }) => untilMs);
   return Math.max(dueMs, ...ends) + slackMs;
 }

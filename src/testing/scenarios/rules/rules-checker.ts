@@ -9,10 +9,10 @@ import { KeyReplay } from './key-replay.js';
 import {
   type ActionRun,
   wasDelayed,
-  isLostWith,
-  latestMs,
+  mayHaveLostEvent,
+  latestAcceptableMs,
   type RuleHistory,
-  type TakenEvent,
+  type ProcessedEvent,
   tieMs,
 } from './rule-history.js';
 
@@ -21,11 +21,11 @@ import {
  * fails.
  */
 export function findRuleErrors(plan: RulePlan, history: RuleHistory): string[] {
-  const { sent, taken, outages } = history;
+  const { sent, processed: taken, outages } = history;
   const runs = withoutRepetitions(history.runs);
   // Different outputs must have different ids, except after a partition. Each side then reports the same time window
   // under the same id, but with the events that it has received.
-  const faults = outages.some(({ apart }) => apart !== undefined) ? [] : findSharedIds(runs);
+  const faults = outages.some(({ isolatedNode: apart }) => apart !== undefined) ? [] : findSharedIds(runs);
   const keys = new Set([...sent, ...runs].map(({ key }) => key));
   // A rule with a schedule (`nextAt`) runs under one fixed key, even without events.
   if (plan.nextAt !== undefined) keys.add(singleKey);
@@ -33,7 +33,7 @@ export function findRuleErrors(plan: RulePlan, history: RuleHistory): string[] {
     const keyHistory = {
       ...history,
       sent: sent.filter((event) => event.key === key),
-      taken: taken.filter(({ event }) => event.key === key),
+      processed: taken.filter(({ event }) => event.key === key),
       runs: runs.filter((run) => run.key === key),
     };
     const error = findLateEvent(keyHistory) ?? new KeyReplay(plan, key, keyHistory).findError();
@@ -45,7 +45,7 @@ export function findRuleErrors(plan: RulePlan, history: RuleHistory): string[] {
 /** The state that the cluster reports for a rule after it has recovered. */
 export interface RuleFinalState {
   /** The ids in the cluster's list of alarms. */
-  readonly listed: readonly string[];
+  readonly listedAlarmIds: readonly string[];
   /** The number of pending outputs and the last error of each running node. */
   readonly nodes: readonly { readonly pending: number | undefined; readonly error: string | undefined }[];
 }
@@ -54,7 +54,10 @@ export interface RuleFinalState {
  * Checks the final state: the alarm list matches the alarms that the actions announced, no output is pending, and no
  * action has failed.
  */
-export function findFinalStateErrors(runs: readonly ActionRun[], { listed, nodes }: RuleFinalState): string[] {
+export function findFinalStateErrors(
+  runs: readonly ActionRun[],
+  { listedAlarmIds: listed, nodes }: RuleFinalState,
+): string[] {
   const open = openAlarms(runs).join();
   const faults = nodes
     .filter(({ pending, error }) => pending !== 0 || error !== undefined)
@@ -87,9 +90,9 @@ function findSharedIds(runs: readonly ActionRun[]): string[] {
 }
 
 /** Checks that only an outage delays an event, and that events sent to the same node stay in order. */
-function findLateEvent({ taken, outages, startMs }: RuleHistory): string | undefined {
-  const describe = ({ event }: TakenEvent): string => `the event of ${Math.round(event.sentMs - startMs)} ms`;
-  const late = taken.find(({ event, takenMs }) => takenMs > latestMs(outages, event.sentMs));
+function findLateEvent({ processed: taken, outages, startMs }: RuleHistory): string | undefined {
+  const describe = ({ event }: ProcessedEvent): string => `the event of ${Math.round(event.sentMs - startMs)} ms`;
+  const late = taken.find(({ event, processedMs: takenMs }) => takenMs > latestAcceptableMs(outages, event.sentMs));
   if (late !== undefined) return `${describe(late)} came too late`;
   // Timers and windows count from the time when an event arrives at the rule, and the comparison with the single node
   // uses the recorded arrival times. It would therefore accept a late arrival, so that is checked here.
@@ -97,7 +100,7 @@ function findLateEvent({ taken, outages, startMs }: RuleHistory): string | undef
     (one) =>
       one.arrivedMs > one.event.sentMs + tieMs &&
       !wasDelayed(outages, one) &&
-      !isLostWith(outages, one.event.to, one.event.sentMs),
+      !mayHaveLostEvent(outages, one.event.to, one.event.sentMs),
   );
   if (arrivedLate !== undefined) return `${describe(arrivedLate)} arrived too late`;
   const firstProcessings = taken.filter(({ event }, index) => taken.findIndex((one) => one.event === event) === index);

@@ -12,7 +12,7 @@ import type { BusEvent } from '../../../cluster/bus/api.js';
 import type { RuleStep } from '../../../features/rules/api.js';
 import type { SimCluster } from '../../sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../sim-scenario.js';
-import type { ActionRun, Outage, SentEvent, TakenEvent } from './rule-history.js';
+import type { ActionRun, Outage, SentEvent, ProcessedEvent } from './rule-history.js';
 import { findFinalStateErrors, findRuleErrors } from './rules-checker.js';
 import { SimRules, yamlToRules } from './sim-rules.js';
 
@@ -77,30 +77,30 @@ const ruleSources = {
  */
 class RulesRun {
   readonly #failure: (typeof failures)[number];
-  readonly #kind: string;
+  readonly #ruleName: string;
   readonly #rules: SimRules;
   readonly #cluster: SimCluster;
   readonly #random: Random;
   readonly #compiled: readonly CompiledRule[];
   readonly #sent: SentEvent[] = [];
   readonly #arrivedMs = new Map<SentEvent, number>();
-  readonly #processed: TakenEvent[] = [];
+  readonly #processed: ProcessedEvent[] = [];
   readonly #runs: ActionRun[] = [];
   readonly #outages: Outage[] = [];
   /**
    * The devices that send while events can be lost. In some seeds most devices are silent then, so that only timers
    * change their keys.
    */
-  readonly #sendingAtRisk: readonly string[];
+  readonly #sendersDuringOutage: readonly string[];
   /** The devices that currently send events. */
-  #sending: readonly string[] = devices;
+  #activeSenders: readonly string[] = devices;
 
   constructor(seed: number) {
     const kinds = Object.entries(ruleSources);
     const [kind, text] = must(kinds[seed % kinds.length], 'a rule');
-    this.#kind = kind;
+    this.#ruleName = kind;
     this.#failure = failures[seed % failures.length] ?? 'kill';
-    this.#sendingAtRisk = seed % 11 < 7 ? devices : devices.slice(4);
+    this.#sendersDuringOutage = seed % 11 < 7 ? devices : devices.slice(4);
     const data = this.#failure === 'power' || seed % 7 === 0 ? { data: '/data' } : {};
     this.#rules = new SimRules(seed, names, {
       node: { ...data, bus: { hooks: { onDeliver: (event) => this.#recordArrival(event) } } },
@@ -111,7 +111,9 @@ class RulesRun {
     const { simulator, network } = this.#cluster;
     this.#random = simulator.random.fork('rules');
     // The rule's name includes the seed, because a different name places the slots on different nodes.
-    this.#compiled = yamlToRules(`name: r${seed}\n${text}\nrecord: all`, simulator, { record: this.#recordStep() });
+    this.#compiled = yamlToRules(`name: r${seed}\n${text}\nrecord: all`, simulator, {
+      record: this.#createRecordingAction(),
+    });
     const hasWrongClocks = !kind.startsWith('round') && this.#failure !== 'power' && this.#random.below(2) === 0;
     for (const [index, name] of hasWrongClocks ? names.entries() : []) {
       network.machine(name).loop.setWallClock(index * 3_600_000 + this.#random.below(1000));
@@ -122,16 +124,16 @@ class RulesRun {
     const { simulator } = this.#cluster;
     await this.#rules.start(...names.filter((name) => name !== 'b' || this.#failure !== 'join'));
     await this.#rules.awaitStable();
-    await this.#passUntil(400);
+    await this.#passUntilMsOfSecond(400);
     const startMs = Math.floor(simulator.wallMs());
     this.#runs.length = 0;
-    this.#planEvents();
+    this.#scheduleEvents();
     await this.#cluster.pass(1000);
     await this.#injectFailure();
     await this.#cluster.pass(2000);
-    this.#sending = [];
+    this.#activeSenders = [];
     await this.#cluster.pass(2000);
-    await this.#passUntil(700);
+    await this.#passUntilMsOfSecond(700);
     const faults = await this.#findErrors(startMs);
     const counts = {
       [this.#failure]: 1,
@@ -155,7 +157,7 @@ class RulesRun {
       if (outcome === 'fired') return;
       const event = must(this.#findSent(message.value), 'an event that was sent');
       const arrivedMs = must(this.#arrivedMs.get(event), 'an event that has arrived');
-      this.#processed.push({ event, owner, arrivedMs, takenMs: this.#cluster.simulator.wallMs() });
+      this.#processed.push({ event, owner, arrivedMs, processedMs: this.#cluster.simulator.wallMs() });
     });
   }
 
@@ -168,7 +170,7 @@ class RulesRun {
   }
 
   /** Creates an action that records its runs and takes 20 ms, like a call to an external system. */
-  #recordStep(): RuleStep {
+  #createRecordingAction(): RuleStep {
     const { simulator } = this.#cluster;
     return {
       read: () => undefined,
@@ -201,32 +203,33 @@ class RulesRun {
   async #injectNonKillFailure(victim: string): Promise<void> {
     const cluster = this.#cluster;
     const links = names.flatMap((name) => cluster.node(name).parts.links().links());
-    const forMs = 200 + this.#random.below(7000);
+    const durationMs = 200 + this.#random.below(7000);
     // In a long partition, the isolated node takes over the keys of the others too. Both sides then change the same
     // keys, and must merge them afterwards. This takes half a minute, during which the events that the isolated node
     // must forward would time out. So the partition is only long if the victim receives no events.
-    const isLong = this.#failure === 'partition' && forMs > 2000 && victim !== this.#findReceiver();
+    const isLongPartition = this.#failure === 'partition' && durationMs > 2000 && victim !== this.#findReceiver();
     if (this.#failure === 'stop') return cluster.settle(cluster.stop(victim));
     if (this.#failure === 'power') {
-      this.#sending = [];
+      this.#activeSenders = [];
       cluster.failPower(...names);
-      await cluster.pass(forMs);
+      await cluster.pass(durationMs);
       await this.#rules.start(...names);
     } else {
-      if (this.#failure === 'stall') cluster.network.machine(victim).loop.pause(forMs);
+      if (this.#failure === 'stall') cluster.network.machine(victim).loop.pause(durationMs);
       else cluster.network.faults.isolate(victim);
       // A cut may end before any node notices it. A partition lasts until the other nodes have taken over.
       if (this.#failure === 'partition') await cluster.until(() => cluster.node('c').members().length < names.length);
-      if (isLong) await cluster.until(() => cluster.node(victim).members().length === 1);
-      await cluster.pass(this.#failure === 'partition' ? 1500 + forMs / 4 : forMs);
+      if (isLongPartition) await cluster.until(() => cluster.node(victim).members().length === 1);
+      await cluster.pass(this.#failure === 'partition' ? 1500 + durationMs / 4 : durationMs);
       cluster.network.faults.heal();
     }
     // Connections take a while to recover after a cut. Repeat until all nodes list alarms promptly.
-    const lists = (): Promise<unknown> => Promise.all(names.map((name) => clusterAlarms(cluster.node(name)).list()));
+    const listAlarmsOnAllNodes = (): Promise<unknown> =>
+      Promise.all(names.map((name) => clusterAlarms(cluster.node(name)).list()));
     for (let sinceMs = -Infinity; cluster.simulator.now() - sinceMs > 100;) {
       await this.#rules.awaitStable();
       sinceMs = cluster.simulator.now();
-      await cluster.settle(lists());
+      await cluster.settle(listAlarmsOnAllNodes());
     }
     // Calls on a link that was cut wait until that link ends, even if a new link has replaced it.
     if (this.#failure === 'cut' || this.#failure === 'partition') {
@@ -244,9 +247,9 @@ class RulesRun {
     const mayLoseEvents = ['power', 'cut'].includes(this.#failure) || victim === this.#findReceiver();
     // Choose the millisecond within a second at which the failure hits. Advance the time to 200 ms before it, and
     // change the set of sending devices there.
-    const moment = findRandom(this.#random, [0, 50, 500, 500, this.#random.below(1000)]) ?? 0;
-    await this.#passUntil((moment + 800) % 1000);
-    if (mayLoseEvents) this.#sending = this.#sendingAtRisk;
+    const failureMsOfSecond = findRandom(this.#random, [0, 50, 500, 500, this.#random.below(1000)]) ?? 0;
+    await this.#passUntilMsOfSecond((failureMsOfSecond + 800) % 1000);
+    if (mayLoseEvents) this.#activeSenders = this.#sendersDuringOutage;
     await cluster.pass(200 + this.#random.below(40) / 10);
     const fromMs = cluster.simulator.now();
     const wallMs = cluster.simulator.wallMs();
@@ -265,7 +268,7 @@ class RulesRun {
       ...this.#effectsOf(victim, wasRemoved()),
     });
     await this.#rules.awaitStable();
-    this.#sending = devices;
+    this.#activeSenders = devices;
   }
 
   /** Returns the effects that this kind of failure may have, according to the table in the rules guide. */
@@ -278,7 +281,7 @@ class RulesRun {
       dead: failure === 'power' ? names : dead,
       // No node takes over during a short cut, so events are delayed at the healthy nodes too.
       slow: failure === 'cut' ? names : slowVictim,
-      apart: isCut && wasRemoved ? victim : undefined,
+      isolatedNode: isCut && wasRemoved ? victim : undefined,
     };
   }
 
@@ -311,18 +314,18 @@ class RulesRun {
   }
 
   /** Advances simulated time to the next occurrence of this millisecond within a second. */
-  #passUntil(partMs: number): Promise<void> {
-    return this.#cluster.pass((1000 + partMs - (this.#cluster.simulator.now() % 1000)) % 1000);
+  #passUntilMsOfSecond(msOfSecond: number): Promise<void> {
+    return this.#cluster.pass((1000 + msOfSecond - (this.#cluster.simulator.now() % 1000)) % 1000);
   }
 
   /** At every half second from now on, lets each sending device publish an event with a probability of 2/3. */
-  #planEvents(): void {
+  #scheduleEvents(): void {
     const { simulator } = this.#cluster;
     simulator.setTimer(toMonotonicMs(Math.round(simulator.now() / 1000) * 1000 + 500), () => {
-      for (const device of this.#sending) {
+      for (const device of this.#activeSenders) {
         if (this.#random.below(3) > 0) this.#send(device);
       }
-      this.#planEvents();
+      this.#scheduleEvents();
     });
   }
 
@@ -338,16 +341,16 @@ class RulesRun {
 
   async #findErrors(startMs: number): Promise<string[]> {
     const cluster = this.#cluster;
-    const seen = { sent: this.#sent, taken: this.#processed, runs: this.#runs, outages: this.#outages };
+    const seen = { sent: this.#sent, processed: this.#processed, runs: this.#runs, outages: this.#outages };
     const faults = findRuleErrors(this.#rule().plan, { ...seen, startMs, endMs: cluster.simulator.wallMs() });
     const { alarms } = await cluster.settle(clusterAlarms(cluster.node('c')).list());
     const nodes = cluster.running
       .flatMap((name) => this.#rules.runner(name).stats())
       .map(({ lastError, state }) => ({ pending: state?.pending, error: lastError?.message }));
-    faults.push(...findFinalStateErrors(this.#runs, { listed: alarms.map(({ id }) => id), nodes }));
+    faults.push(...findFinalStateErrors(this.#runs, { listedAlarmIds: alarms.map(({ id }) => id), nodes }));
     const times = this.#outages
       .map(({ fromMs, untilMs }) => `from ${Math.round(fromMs - startMs)} to ${Math.round(untilMs - startMs)} ms`)
       .join();
-    return faults.map((fault) => `${this.#kind}, ${this.#failure} ${times}: ${fault}`);
+    return faults.map((fault) => `${this.#ruleName}, ${this.#failure} ${times}: ${fault}`);
   }
 }

@@ -3,7 +3,7 @@ export interface DeviceReports {
   readonly name: string;
   readonly acknowledged: readonly boolean[];
   /** Number of unacknowledged reports after the acknowledged ones. Each may or may not have taken effect. */
-  readonly openCount: number;
+  readonly unacknowledgedCount: number;
 }
 
 /**
@@ -12,11 +12,11 @@ export interface DeviceReports {
  * `changes` has the device name of each alarm change that occurred.
  */
 export function findAlarmErrors(devices: readonly DeviceReports[], changes: readonly string[]): string[] {
-  return devices.flatMap(({ name, acknowledged, openCount }) => {
+  return devices.flatMap(({ name, acknowledged, unacknowledgedCount }) => {
     const expected = acknowledged.filter((isHot, at) => isHot !== (acknowledged[at - 1] ?? false)).length;
     const count = changes.filter((device) => device === name).length;
     if (count < expected) return `the alarm of ${name} has missed ${expected - count} of ${expected} changes`;
-    return count > expected + openCount
+    return count > expected + unacknowledgedCount
       ? `the alarm of ${name} has changed ${count} times, and its reports ${expected} times`
       : [];
   });

@@ -51,7 +51,7 @@ interface Device {
   readonly name: string;
   readonly reports: Report[];
   /** Number of reports in a burst that was not acknowledged. If it is above 0, the device sends nothing more. */
-  openCount: number;
+  unacknowledgedCount: number;
 }
 
 class AlarmsRun {
@@ -92,8 +92,8 @@ class AlarmsRun {
     await boilers.stop();
     const boilerErrors = await boilers.check();
     const changes = await cluster.settle(this.#readChanges());
-    const devices = this.#devices.map(({ name, reports, openCount }) => {
-      return { name, openCount, acknowledged: reports.map(({ isHot }) => isHot) };
+    const devices = this.#devices.map(({ name, reports, unacknowledgedCount: openCount }) => {
+      return { name, unacknowledgedCount: openCount, acknowledged: reports.map(({ isHot }) => isHot) };
     });
     const acknowledged = devices.reduce((sum, device) => sum + device.acknowledged.length, 0);
     const faults = [...findAlarmErrors(devices, changes), ...boilerErrors];
@@ -101,10 +101,10 @@ class AlarmsRun {
     return toOutcome(cluster.simulator, faults, { ...this.#counts, acknowledged, changes: changes.length });
   }
 
-  async #start(...missing: readonly string[]): Promise<void> {
+  async #start(...nodeNames: readonly string[]): Promise<void> {
     const { cluster } = this.#rules;
-    await this.#rules.start(...missing);
-    await cluster.settle(Promise.all(missing.map((name) => this.#fleet.open(cluster.node(name)))));
+    await this.#rules.start(...nodeNames);
+    await cluster.settle(Promise.all(nodeNames.map((name) => this.#fleet.open(cluster.node(name)))));
   }
 
   /**
@@ -116,8 +116,8 @@ class AlarmsRun {
     let device: Device | undefined;
     while (this.#isSending) {
       // Create a device at the start, and after each unacknowledged burst.
-      if (device?.openCount !== 0) {
-        device = { name: `d${this.#devices.length}`, reports: [], openCount: 0 };
+      if (device?.unacknowledgedCount !== 0) {
+        device = { name: `d${this.#devices.length}`, reports: [], unacknowledgedCount: 0 };
         this.#devices.push(device);
       }
       await this.#sendBurst(device);
@@ -155,12 +155,12 @@ class AlarmsRun {
     }
     await endsInTime(this.#clock, ackTimeoutMs, Promise.all(outcomes));
     if (storedCount === outcomes.length) device.reports.push(...reports);
-    else device.openCount = reports.length;
+    else device.unacknowledgedCount = reports.length;
   }
 
-  async #injectFault(name: string, number: number): Promise<void> {
+  async #injectFault(name: string, faultIndex: number): Promise<void> {
     const { cluster } = this.#rules;
-    const kind = faultKinds[number % faultKinds.length] ?? 'reset';
+    const kind = faultKinds[faultIndex % faultKinds.length] ?? 'reset';
     const outageMs = pickRandom(this.#random, [1000, 7000]);
     addCount(this.#counts, kind);
     let repair: (() => void) | undefined;

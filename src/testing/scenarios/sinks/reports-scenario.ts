@@ -88,7 +88,7 @@ class ReportsRun {
   readonly #fleet: SimFleet;
   /** The nodes whose gateways and rules have started. */
   readonly #started = new Set<string>();
-  readonly #arrivals: Arrival[] = [];
+  readonly #bridgedMessages: Arrival[] = [];
   readonly #reports: Report[] = [];
   readonly #counts: Record<string, number> = {};
   #isSending = true;
@@ -105,15 +105,15 @@ class ReportsRun {
       await fleet.open(node, true);
       return {
         accept: (client) => fleet.accept(node.name, client),
-        findCommandsIn: () => undefined,
-        reportUnwanted: () => undefined,
+        findCommandFilter: () => undefined,
+        reportUnreceived: () => undefined,
       };
     };
   }
 
   async run(): Promise<SimOutcome> {
     const { cluster } = this.#brokers;
-    await cluster.settle(new SimTarget(cluster, 'cloud', this.#arrivals).listen());
+    await cluster.settle(new SimTarget(cluster, 'cloud', this.#bridgedMessages).listen());
     await this.#start(names);
     const { streams } = cluster.node('a');
     await cluster.settle(streams.define('reports', { topics, retention: { age: '7d' } }));
@@ -141,17 +141,17 @@ class ReportsRun {
     return toOutcome(cluster.simulator, [...faults, ...boilerErrors, ...findReportErrors(sent, sinkContents)], counts);
   }
 
-  async #start(missing: readonly string[]): Promise<void> {
+  async #start(nodeNames: readonly string[]): Promise<void> {
     const { cluster } = this.#brokers;
-    await this.#brokers.open(missing);
-    const starts = missing.map(async (name) => {
+    await this.#brokers.open(nodeNames);
+    const starts = nodeNames.map(async (name) => {
       const node = cluster.node(name);
       const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
       await startRunner(node, yamlToRules(rules, node.parts.clock), {}, { cluster: async () => ruleCluster });
       await node.bridges.start('up', { server: 'tcp://cloud', connectTimeout: '1s', forwards: topics });
     });
     await cluster.settle(Promise.all(starts));
-    for (const name of missing) this.#started.add(name);
+    for (const name of nodeNames) this.#started.add(name);
   }
 
   #startClients(): readonly SimMqttClient[] {
@@ -176,18 +176,18 @@ class ReportsRun {
       };
     });
     every(cluster.network.machine('clients').clock, tickMs, () => {
-      for (const one of clients) {
-        const { client } = one;
-        const isDue = (one.ticks += 1) % one.periodTicks === 0 && this.#isSending;
+      for (const sender of clients) {
+        const { client } = sender;
+        const isDue = (sender.ticks += 1) % sender.periodTicks === 0 && this.#isSending;
         // `openCount` is the number of the client's messages that await an acknowledgement, and `away` means
         // disconnected.
         const isWaiting = client.state === 'connecting' || client.openCount > 0;
         // Count the ticks in which the client has waited without a new acknowledgement. After 20 of them, it
         // reconnects.
-        one.quietTicks = isWaiting && client.acknowledged.size === one.acknowledged ? one.quietTicks + 1 : 0;
-        one.acknowledged = client.acknowledged.size;
-        if (client.state === 'away' || one.quietTicks > 20) {
-          one.quietTicks = 0;
+        sender.quietTicks = isWaiting && client.acknowledged.size === sender.acknowledged ? sender.quietTicks + 1 : 0;
+        sender.acknowledged = client.acknowledged.size;
+        if (client.state === 'away' || sender.quietTicks > 20) {
+          sender.quietTicks = 0;
           client.connect(pickRandom(random, names));
         } else if (isDue && client.state === 'connected' && client.openCount < 8) {
           this.#send(client, pickRandom(random, [1, 2] as const), random.below(2) === 0);
@@ -213,10 +213,10 @@ class ReportsRun {
   }
 
   /** Injects one fault at a node, repairs it, and waits 6 s. */
-  async #injectFault(name: string, number: number): Promise<void> {
+  async #injectFault(name: string, faultIndex: number): Promise<void> {
     const { cluster } = this.#brokers;
     const random = cluster.simulator.random.fork(`fault ${name}`);
-    const kind = faultKinds[number % faultKinds.length] ?? 'reset';
+    const kind = faultKinds[faultIndex % faultKinds.length] ?? 'reset';
     const outageMs = pickRandom(random, [2000, 10_000]);
     addCount(this.#counts, kind);
     // Inject the fault while reports are in flight.
@@ -224,7 +224,7 @@ class ReportsRun {
     await cluster.until(() => this.#reports.length > length);
     await cluster.pass(random.below(100) / 10);
     let repair: (() => void) | undefined;
-    if (kind === 'stop' || kind === 'reset' || kind === 'silent') await this.#end(name, kind);
+    if (kind === 'stop' || kind === 'reset' || kind === 'silent') await this.#stopOrKill(name, kind);
     else if (kind === 'pause') cluster.network.machine(name).loop.stall(outageMs, 'timer');
     else if (kind === 'cut') for (const other of names.filter((one) => one !== name)) this.#cut(name, other);
     else if (kind === 'skew') this.#cutAsymmetrically(name);
@@ -249,7 +249,7 @@ class ReportsRun {
     await cluster.pass(10_000);
   }
 
-  async #end(name: string, how: 'stop' | 'reset' | 'silent'): Promise<void> {
+  async #stopOrKill(name: string, how: 'stop' | 'reset' | 'silent'): Promise<void> {
     const { cluster } = this.#brokers;
     this.#started.delete(name);
     if (how === 'stop') await cluster.settle(cluster.stop(name));
@@ -288,7 +288,9 @@ class ReportsRun {
       alarms: await read('alarms', '/alarm/**'),
       tickets: await read('alarms', '/ticket/**'),
       bridged: [
-        ...new Map(this.#arrivals.map((arrival) => [deduplicationKey(arrival), findName(arrival.text)])).values(),
+        ...new Map(
+          this.#bridgedMessages.map((arrival) => [deduplicationKey(arrival), findName(arrival.text)]),
+        ).values(),
       ],
     };
   }

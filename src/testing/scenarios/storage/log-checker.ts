@@ -35,12 +35,12 @@ export interface LogScan {
 export interface SeenRecord {
   readonly sequence: number;
   /** The generation of the log in which the record was written. */
-  readonly life: number;
+  readonly generation: number;
   readonly number: number;
 }
 
 /** The guarantees that a run relaxes, depending on the faults that it injects. */
-export interface CheckerRules {
+export interface RelaxedGuarantees {
   /** True if stored bytes are corrupted. Records may then be missing where the log reports a loss. */
   readonly isCorrupt: boolean;
   /** True if the disk reports syncs that it did not perform. The log may then use a generation twice. */
@@ -50,7 +50,7 @@ export interface CheckerRules {
    * syncs. It is also so if syncs fail and the log's durability is weaker than `synced`, because such a log does not
    * keep its records in memory to write them again.
    */
-  readonly keepsSafe: boolean;
+  readonly syncedRecordsSurvive: boolean;
 }
 
 /**
@@ -62,16 +62,16 @@ export interface CheckerRules {
  */
 export class LogChecker {
   readonly #name: string;
-  readonly #rules: CheckerRules;
+  readonly #guarantees: RelaxedGuarantees;
   readonly #records: KnownRecord[] = [];
   /** The number of the record that any reader has ever seen at each generation and sequence. */
-  readonly #identities = new Map<string, number>();
+  readonly #recordAtPosition = new Map<string, number>();
   /** The violations found so far, at most 20. */
   readonly faults: string[] = [];
 
-  constructor(name: string, rules: CheckerRules) {
+  constructor(name: string, guarantees: RelaxedGuarantees) {
     this.#name = name;
-    this.#rules = rules;
+    this.#guarantees = guarantees;
   }
 
   get count(): number {
@@ -85,7 +85,7 @@ export class LogChecker {
   }
 
   /** Marks all records with a number below `before` as acknowledged. */
-  stored(before: number, durability: Durability, nowMs: number): void {
+  markAcknowledged(before: number, durability: Durability, nowMs: number): void {
     for (const record of this.#records.slice(0, before)) {
       if (record.state !== 'open' && record.state !== 'kept') continue;
       if (record.state === 'open') record.storedMs = nowMs;
@@ -99,7 +99,7 @@ export class LogChecker {
   }
 
   /** Allows the record with this sequence to be deleted from now on. */
-  unneeded(sequence: number): void {
+  markDeletable(sequence: number): void {
     for (const record of this.#records) {
       if (record.state !== 'gone' && record.sequence === sequence) record.state = 'free';
     }
@@ -108,7 +108,7 @@ export class LogChecker {
   /**
    * Records a truncation from the sequence `from`. Until it is confirmed (`isDone`), the records may still be present.
    */
-  cut(from: number, isDone: boolean): void {
+  markTruncated(from: number, isDone: boolean): void {
     for (const record of this.#records) {
       if (record.sequence >= from && record.state !== 'gone') record.state = isDone ? 'gone' : 'open';
     }
@@ -121,33 +121,33 @@ export class LogChecker {
   powerFailed(safeBeforeMs: number): void {
     for (const record of this.#records) {
       if (record.state === 'kept' && record.storedMs >= safeBeforeMs) record.state = 'open';
-      if (record.state === 'safe' && !this.#rules.keepsSafe) record.state = 'open';
+      if (record.state === 'safe' && !this.#guarantees.syncedRecordsSurvive) record.state = 'open';
     }
   }
 
   /** Checks a record that a reader received. */
-  saw({ sequence, life, number }: SeenRecord): void {
+  checkSeenRecord({ sequence, generation, number }: SeenRecord): void {
     const record = this.#records[number];
     if (record === undefined || record.sequence !== sequence || record.state === 'gone') {
-      this.#fail(`record ${number} was seen as ${sequence} of life ${life}, and is ${JSON.stringify(record)}`);
+      this.#fail(`record ${number} was seen as ${sequence} of life ${generation}, and is ${JSON.stringify(record)}`);
     }
-    const identity = `${life}/${sequence}`;
-    const earlierNumber = this.#identities.get(identity);
-    if (earlierNumber !== undefined && earlierNumber !== number && !this.#rules.isLying) {
-      this.#fail(`sequence ${sequence} of life ${life} was record ${earlierNumber} and is ${number}`);
+    const identity = `${generation}/${sequence}`;
+    const earlierNumber = this.#recordAtPosition.get(identity);
+    if (earlierNumber !== undefined && earlierNumber !== number && !this.#guarantees.isLying) {
+      this.#fail(`sequence ${sequence} of life ${generation} was record ${earlierNumber} and is ${number}`);
     }
-    this.#identities.set(identity, number);
+    this.#recordAtPosition.set(identity, number);
   }
 
   /**
    * Checks the full contents of a log after it was opened. Records that are present must stay from now on, and missing
    * ones must not reappear.
    */
-  opened(scan: LogScan, durability: Durability): void {
+  checkAfterOpening(scan: LogScan, durability: Durability): void {
     const seenNumbers = new Set<number>();
     let previousNumber = -1;
     for (const record of scan.records) {
-      this.saw(record);
+      this.checkSeenRecord(record);
       if (record.number <= previousNumber) this.#fail(`record ${record.number} comes after ${previousNumber}`);
       previousNumber = record.number;
       seenNumbers.add(record.number);
@@ -175,7 +175,7 @@ export class LogChecker {
       const isReported =
         scan.gaps.some(({ first, next }) => sequence >= first && sequence < next) ||
         sequence >= (scan.lostFrom ?? Infinity);
-      if (!this.#rules.isCorrupt) this.#fail(`record ${record.number} (${sequence}, ${state}) is missing`);
+      if (!this.#guarantees.isCorrupt) this.#fail(`record ${record.number} (${sequence}, ${state}) is missing`);
       else if (!isReported) this.#fail(`record ${record.number} (${sequence}, ${state}) is missing without a report`);
     }
     if (state !== 'free') record.state = 'gone';

@@ -51,7 +51,7 @@ export class LogRun {
   readonly #logs: readonly RunLog[];
   readonly #stateChecker = new StateChecker();
   /** Violations that the run itself found, in addition to those of the checkers. */
-  readonly #faults: string[] = [];
+  readonly #violations: string[] = [];
   /**
    * Statistics for the outcome. `openingsEnded` counts processes killed while opening, `cuts` logs found with a
    * truncated tail, and `flips` flipped bits.
@@ -85,8 +85,8 @@ export class LogRun {
       const isLying = this.#faultMode === 'lying-disk';
       // A power failure may lose records that were acknowledged as synced if the disk fakes syncs. It may also do so if
       // syncs fail and the log's durability is weaker than `synced`.
-      const keepsSafe = !isLying && (options.durability === 'synced' || this.#faultMode !== 'disk-errors');
-      const rules = { isCorrupt: this.#faultMode === 'damage', isLying, keepsSafe };
+      const syncedRecordsSurvive = !isLying && (options.durability === 'synced' || this.#faultMode !== 'disk-errors');
+      const rules = { isCorrupt: this.#faultMode === 'damage', isLying, syncedRecordsSurvive };
       return {
         name,
         options,
@@ -100,10 +100,10 @@ export class LogRun {
   async run(): Promise<SimOutcome> {
     const processCount = 3 + this.#random.below(4);
     for (let processNumber = 0; processNumber < processCount; processNumber += 1) await this.#runProcess();
-    this.#setFaults(false);
+    this.#setDiskFaults(false);
     await this.#awaitOrReport('the last opening', this.#open());
     const faults = [
-      ...this.#faults,
+      ...this.#violations,
       ...this.#stateChecker.faults,
       ...this.#logs.flatMap(({ checker }) => checker.faults),
     ];
@@ -114,13 +114,13 @@ export class LogRun {
 
   /** Runs one process, from opening the data directory until it ends. */
   async #runProcess(): Promise<void> {
-    this.#setFaults(false);
+    this.#setDiskFaults(false);
     // Kills one or two processes while they open, in a third of the cases.
     for (let failures = this.#random.below(6); failures > 3; failures -= 1) await this.#killWhileOpening();
     const directory = await this.#awaitOrReport('opening', this.#open());
     if (directory === undefined) return;
     this.#endedMs = Number.POSITIVE_INFINITY;
-    this.#setFaults(true);
+    this.#setDiskFaults(true);
     const steps = 3 + this.#random.below(12);
     for (let step = 0; step < steps; step += 1) {
       for (const runLog of this.#logs) this.#appendRandomRecords(runLog);
@@ -137,7 +137,7 @@ export class LogRun {
    */
   async #killWhileOpening(): Promise<void> {
     const opened = this.#open();
-    opened.catch((error: unknown) => this.#faults.push(`opening: ${String(error)}`));
+    opened.catch((error: unknown) => this.#violations.push(`opening: ${String(error)}`));
     await this.#simulator.runAsync(this.#random.below(200) / 10);
     this.#counts.openingsEnded += 1;
     this.#kill(this.#random.below(2) === 0);
@@ -170,15 +170,15 @@ export class LogRun {
     });
     // After faked syncs or corruption, anything may be missing from the state store, so its contents are accepted as
     // they are.
-    const isTrusted = this.#faultMode !== 'lying-disk' && this.#faultMode !== 'damage';
-    if (isTrusted) this.#stateChecker.opened(directory.state);
+    const canCheckState = this.#faultMode !== 'lying-disk' && this.#faultMode !== 'damage';
+    if (canCheckState) this.#stateChecker.opened(directory.state);
     else this.#stateChecker.resetBaseline(directory.state);
     for (const runLog of this.#logs) {
       runLog.log = await directory.logs.open(runLog.name, runLog.options);
       runLog.isCleaning = false;
       // A hold stops retention from deleting records, here all from sequence 1 on.
       if (runLog.options.retention !== undefined) runLog.log.hold(1);
-      runLog.checker.opened(await this.#scan(runLog.log), runLog.options.durability ?? 'synced');
+      runLog.checker.checkAfterOpening(await this.#scan(runLog.log), runLog.options.durability ?? 'synced');
     }
     return directory;
   }
@@ -206,8 +206,8 @@ export class LogRun {
       while (cursor.move()) {
         const number = readValue(cursor.value);
         const isValid = number !== undefined && cursor.topic === `/t/${number % 7}`;
-        if (isValid) records.push({ sequence: cursor.sequence, life: batch.life, number });
-        else this.#faults.push(`a wrong record at ${cursor.sequence}`);
+        if (isValid) records.push({ sequence: cursor.sequence, generation: batch.life, number });
+        else this.#violations.push(`a wrong record at ${cursor.sequence}`);
       }
     }
   }
@@ -237,7 +237,7 @@ export class LogRun {
     const { log, checker } = runLog;
     runLog.isCleaning = true;
     const isNeeded = (topic: string, sequence: number): boolean => {
-      if (topic === '/t/0') checker.unneeded(sequence);
+      if (topic === '/t/0') checker.markDeletable(sequence);
       return topic !== '/t/0';
     };
     const processNumber = this.#processNumber;
@@ -292,7 +292,7 @@ export class LogRun {
     const before = checker.count;
     try {
       await stored;
-      checker.stored(before, durability, this.#simulator.now());
+      checker.markAcknowledged(before, durability, this.#simulator.now());
     } catch {
       checker.refused(before);
     }
@@ -303,7 +303,7 @@ export class LogRun {
     const ending = this.#random.below(5);
     if (ending === 0) {
       this.#counts.closes += 1;
-      this.#setFaults(false);
+      this.#setDiskFaults(false);
       await this.#awaitOrReport('closing', directory.close().catch(ignoreDiskError));
     } else {
       this.#kill(ending > 1);
@@ -331,7 +331,7 @@ export class LogRun {
     if (this.#random.below(4) === 0) file.breakBlock(this.#random.below(file.size + 1));
   }
 
-  #setFaults(isOn: boolean): void {
+  #setDiskFaults(isOn: boolean): void {
     const { faults } = this.#disk;
     const is = (mode: FaultMode): boolean => isOn && this.#faultMode === mode;
     faults.delayMaxMs = this.#random.below(5) === 0 ? 20 : 1;
@@ -349,7 +349,7 @@ export class LogRun {
     try {
       return await this.#simulator.settle(promise, 60_000);
     } catch (error) {
-      this.#faults.push(`${what}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
+      this.#violations.push(`${what}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
       return undefined;
     }
   }

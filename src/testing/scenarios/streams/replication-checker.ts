@@ -31,7 +31,7 @@ export class ReplicationChecker {
    * Checks the stream's events, and returns up to 10 violations. With `keepsSequences`, each record must still have its
    * original sequence. Otherwise, merging the two sides of a partition may have renumbered records.
    */
-  judge(events: readonly StreamEvent[], keepsSequences: boolean): readonly string[] {
+  findViolations(events: readonly StreamEvent[], keepsSequences: boolean): readonly string[] {
     const faults: string[] = [];
     const found = new Map<unknown, number>();
     let lastEdgeValue = -1;

@@ -39,7 +39,7 @@ interface Plan {
    * How many nodes are lost at a time, possibly with their disks. The run then ends by flipping a bit in one replica.
    * If undefined, random faults overlap, including partitions.
    */
-  readonly losses?: 1 | 2;
+  readonly concurrentLosses?: 1 | 2;
   /** Before each fault, the stream is updated to one of these settings. */
   readonly changes?: readonly StreamSettings[];
   /**
@@ -52,17 +52,17 @@ interface Plan {
 const strictSettings = ([2, 3] as const).map((copies) => ({ copies, strict: true }));
 const allSettings = [...strictSettings, ...([1, 2, 3] as const).map((copies) => ({ copies, strict: false }))];
 const plans: readonly Plan[] = [
-  { name: 'single', nodes: 3, settings: { copies: 2 }, losses: 1, keepsSequences: true },
+  { name: 'single', nodes: 3, settings: { copies: 2 }, concurrentLosses: 1, keepsSequences: true },
   { name: 'merging', nodes: 3, settings: { copies: 2 }, keepsSequences: false },
   { name: 'strict', nodes: 3, settings: { strict: true }, keepsSequences: true },
-  { name: 'one of three', nodes: 3, losses: 1, keepsSequences: true },
-  { name: 'two of five', nodes: 5, losses: 2, keepsSequences: true },
+  { name: 'one of three', nodes: 3, concurrentLosses: 1, keepsSequences: true },
+  { name: 'two of five', nodes: 5, concurrentLosses: 2, keepsSequences: true },
   { name: 'three merging', nodes: 3, settings: { copies: 3 }, keepsSequences: false },
   { name: 'three strict', nodes: 3, keepsSequences: true },
   { name: 'strict changes', nodes: 5, changes: strictSettings, keepsSequences: true },
   { name: 'all changes', nodes: 3, settings: {}, changes: allSettings, keepsSequences: false },
 ];
-const key = 'the secret key of the edge';
+const edgeKey = 'the secret key of the edge';
 /** Makes the cluster's stream receive the records of the stream `jobs` of every edge. */
 const sources = [{ edge: '*', stream: 'jobs' }];
 /**
@@ -78,7 +78,7 @@ const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attem
  * One run of the replication scenario. All nodes and an edge append to the stream `jobs`, and the nodes share one
  * consumer.
  *
- * A plan with `losses` runs three rounds. Each waits for complete replicas, and then kills that many of them, sometimes
+ * A plan with `concurrentLosses` runs three rounds. Each waits for complete replicas, and then kills that many of them, sometimes
  * wiping or restoring their disks. Other plans inject six random faults that may overlap.
  *
  * After all faults are repaired, the nodes must agree on one leader with all its replicas, and no other node may still
@@ -88,7 +88,7 @@ const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attem
 class ReplicationRun {
   readonly #plan: Plan;
   readonly #names: readonly string[];
-  readonly #run: ChaosRun;
+  readonly #chaos: ChaosRun;
   readonly #registry: MemoryRegistry;
   readonly #checker = new ReplicationChecker();
   /** The stream objects whose consumer has been started. A restarted node has a new object. */
@@ -100,7 +100,7 @@ class ReplicationRun {
   constructor(seed: number) {
     this.#plan = must(plans[seed % plans.length], 'a plan');
     this.#names = ['a', 'b', 'c', 'd', 'e'].slice(0, this.#plan.nodes);
-    this.#run = new ChaosRun(
+    this.#chaos = new ChaosRun(
       seed,
       [...this.#names, 'edge'],
       // Names of the run's counters. `takenBack` counts discards of unreplicated records, `wrongBits` flipped bits, and
@@ -122,39 +122,40 @@ class ReplicationRun {
         ...grayFailures,
       ],
     );
-    this.#registry = new MemoryRegistry(this.#run.cluster.network.machine('registry').clock);
+    this.#registry = new MemoryRegistry(this.#chaos.cluster.network.machine('registry').clock);
   }
 
   async run(): Promise<SimOutcome> {
     try {
       await this.#setUp();
-      const { losses } = this.#plan;
-      if (losses !== undefined) for (let step = 0; step < 3; step += 1) await this.#loseReplicas(losses);
-      else for (let step = 0; step < 6; step += 1) await this.#injectFault();
+      const { concurrentLosses } = this.#plan;
+      if (concurrentLosses !== undefined) {
+        for (let step = 0; step < 3; step += 1) await this.#loseReplicas(concurrentLosses);
+      } else for (let step = 0; step < 6; step += 1) await this.#injectFault();
       await this.#healAndStartNodes();
       await this.#waitForNoViolations(() => this.#check());
-      if (losses !== undefined) await this.#flipBit();
-      await this.#run.stopAll();
+      if (concurrentLosses !== undefined) await this.#flipBit();
+      await this.#chaos.stopAll();
     } catch (error) {
-      this.#run.violations.push(`${this.#plan.name}: ${String(error)}`);
+      this.#chaos.violations.push(`${this.#plan.name}: ${String(error)}`);
     }
-    return this.#run.outcome({ appended: this.#appended, confirmed: this.#checker.promised });
+    return this.#chaos.outcome({ appended: this.#appended, confirmed: this.#checker.promised });
   }
 
   async #setUp(): Promise<void> {
-    const { cluster } = this.#run;
+    const { cluster } = this.#chaos;
     await this.#healAndStartNodes();
-    const { settings, losses } = this.#plan;
-    const fixed = losses === undefined ? fixedSettings : { sources };
+    const { settings, concurrentLosses } = this.#plan;
+    const fixed = concurrentLosses === undefined ? fixedSettings : { sources };
     await cluster.settle(cluster.node('a').streams.define('jobs', { ...settings, ...fixed }));
-    const edge = { hub: this.#names.map((name) => `${name}:7700`), key };
+    const edge = { hub: this.#names.map((name) => `${name}:7700`), key: edgeKey };
     await cluster.settle(cluster.start('edge', { data: 'data', label: 'edge', seeds: [], edge }));
     await cluster.settle(cluster.node('edge').streams.define('jobs', { retention: { untilAcknowledged: true } }));
     await cluster.pass(1000);
   }
 
   async #healAndStartNodes(): Promise<void> {
-    const { cluster } = this.#run;
+    const { cluster } = this.#chaos;
     cluster.network.faults.heal();
     this.#endGrayFailure?.();
     for (const name of this.#names) {
@@ -165,14 +166,14 @@ class ReplicationRun {
 
   #options(): NodeOptions {
     const countLogMessage = (message: string): void => {
-      if (message.startsWith('this node is the leader')) this.#run.count('takeOvers');
-      if (message.startsWith('a stream had two leaders')) this.#run.count('merges');
-      if (message.startsWith('records that never got')) this.#run.count('takenBack');
-      if (message.startsWith('this node is degraded')) this.#run.count('degraded');
+      if (message.startsWith('this node is the leader')) this.#chaos.count('takeOvers');
+      if (message.startsWith('a stream had two leaders')) this.#chaos.count('merges');
+      if (message.startsWith('records that never got')) this.#chaos.count('takenBack');
+      if (message.startsWith('this node is degraded')) this.#chaos.count('degraded');
     };
     const logger = { error: countLogMessage, warn: countLogMessage, info: countLogMessage, debug: () => undefined };
     const nodeDefaults = this.#plan.settings === undefined && ({ copies: 3 } as const);
-    return { data: 'data', accounts: { edge: key }, logger, registry: this.#registry, ...nodeDefaults };
+    return { data: 'data', accounts: { edge: edgeKey }, logger, registry: this.#registry, ...nodeDefaults };
   }
 
   /**
@@ -180,7 +181,7 @@ class ReplicationRun {
    * them.
    */
   async #loseReplicas(count: number): Promise<void> {
-    const { cluster, random } = this.#run;
+    const { cluster, random } = this.#chaos;
     let replicas: readonly string[] = [];
     this.#endGrayFailure?.();
     await this.#waitForNoViolations(async () => {
@@ -205,10 +206,10 @@ class ReplicationRun {
       cluster.kill(name, random.below(3) === 0 ? 'silent' : 'reset');
       const diskOutcome = random.below(3);
       if (diskOutcome === 0) {
-        this.#run.count('lostDisks');
+        this.#chaos.count('lostDisks');
         cluster.disk(name).erase();
       } else if (diskOutcome === 1 && this.#plan.settings === undefined) {
-        this.#run.count('restores');
+        this.#chaos.count('restores');
         cluster.disk(name).restore(must(backups.get(name), 'a backup'));
       }
       await this.#appendOnAllNodes();
@@ -223,8 +224,8 @@ class ReplicationRun {
    * time, this method returns while the failure lasts, so the next fault can hit before, during or after that handover.
    */
   async #degrade(name: string, kind: GrayFailure): Promise<void> {
-    const { cluster, random } = this.#run;
-    this.#run.count(kind);
+    const { cluster, random } = this.#chaos;
+    this.#chaos.count(kind);
     this.#endGrayFailure?.();
     this.#endGrayFailure = beginGrayFailure(cluster, name, kind, random);
     for (let rounds = random.below(30); rounds > 0; rounds -= 1) {
@@ -235,8 +236,8 @@ class ReplicationRun {
 
   /** Deletes files of a running node. */
   async #removeFiles(name: string): Promise<void> {
-    const { cluster, random } = this.#run;
-    this.#run.count('removals');
+    const { cluster, random } = this.#chaos;
+    this.#chaos.count('removals');
     // Deletes all files, those of the stream, or those of the state store (`$state`, URL-encoded).
     cluster.disk(name).remove(pickRandom(random, [/./, /jobs/, /%24state/]));
     for (let round = 0; round < 3; round += 1) {
@@ -250,9 +251,9 @@ class ReplicationRun {
    * replicas stop waiting for this one.
    */
   async #blockDisk(name: string): Promise<void> {
-    const { cluster, random } = this.#run;
+    const { cluster, random } = this.#chaos;
     const outage = pickRandom(random, diskOutages);
-    this.#run.count(outage);
+    this.#chaos.count(outage);
     const repair = beginDiskOutage(cluster.disk(name), outage, random);
     for (let round = 0; round < 3; round += 1) {
       await this.#appendOnAllNodes();
@@ -264,32 +265,36 @@ class ReplicationRun {
 
   /** Takes all nodes down, by a power failure or by graceful stops in turn, and restarts them one at a time. */
   async #restartSlowly(): Promise<void> {
-    const { cluster, random } = this.#run;
+    const { cluster, random } = this.#chaos;
     await this.#appendOnAllNodes();
     const findRunning = (): readonly string[] => this.#names.filter((name) => cluster.running.includes(name));
     if (random.below(2) === 0) cluster.failPower(...findRunning());
     while (findRunning().length > 0) {
-      this.#run.count('gracefulStops');
+      this.#chaos.count('gracefulStops');
       await cluster.settle(cluster.stop(pickRandom(random, findRunning())));
       await this.#appendOnAllNodes();
     }
-    for (let { missing } = this.#run; missing.length > 0; { missing } = this.#run) {
-      await cluster.settle(cluster.start(pickRandom(random, missing), this.#options()));
+    for (
+      let { missing: stoppedNodes } = this.#chaos;
+      stoppedNodes.length > 0;
+      { missing: stoppedNodes } = this.#chaos
+    ) {
+      await cluster.settle(cluster.start(pickRandom(random, stoppedNodes), this.#options()));
       await this.#appendOnAllNodes();
       await cluster.pass(random.below(13_000));
     }
   }
 
   /** Updates the settings of the stream. Returns while the update may still be in progress. */
-  async #change(settings: StreamSettings): Promise<void> {
-    const { cluster, random } = this.#run;
+  async #updateSettings(settings: StreamSettings): Promise<void> {
+    const { cluster, random } = this.#chaos;
     const name = pickRandom(random, this.#names);
     if (!cluster.running.includes(name)) return;
     cluster
       .node(name)
       .streams.update('jobs', { ...settings, ...fixedSettings })
       .then(
-        () => this.#run.count('changes'),
+        () => this.#chaos.count('changes'),
         (error: unknown) => this.#recordFailure(error),
       );
     await cluster.pass(random.below(3) === 0 ? 1000 : random.below(20));
@@ -297,9 +302,9 @@ class ReplicationRun {
 
   /** Flips a bit in one replica, and stops the intact one for long enough that a third node gets a replica. */
   async #flipBit(): Promise<void> {
-    const { cluster, random } = this.#run;
-    const { home: leader, copy = leader } = await cluster.settle(this.#info());
-    const [corrupt, intact] = random.below(2) === 0 ? [leader, copy] : [copy, leader];
+    const { cluster, random } = this.#chaos;
+    const { home: leader, copy: follower = leader } = await cluster.settle(this.#info());
+    const [corrupt, intact] = random.below(2) === 0 ? [leader, follower] : [follower, leader];
     const disk = cluster.disk(corrupt).names;
     const [path = ''] = disk.filePaths.filter((one) => /jobs.*\.segment$/.test(one)).toSorted();
     const file = disk.file(path);
@@ -311,7 +316,7 @@ class ReplicationRun {
     );
     // Syncs the write, so that the corruption is durable.
     file.makeSafe(file.takeDirty());
-    this.#run.count('wrongBits');
+    this.#chaos.count('wrongBits');
     await cluster.settle(cluster.stop(intact));
     await cluster.pass(3000);
     await this.#healAndStartNodes();
@@ -327,9 +332,9 @@ class ReplicationRun {
    * - 9 and 10: a disk outage. 11 and 12: a gray failure.
    */
   async #injectFault(): Promise<void> {
-    const { cluster, random } = this.#run;
+    const { cluster, random } = this.#chaos;
     const names = this.#names;
-    if (this.#plan.changes !== undefined) await this.#change(pickRandom(random, this.#plan.changes));
+    if (this.#plan.changes !== undefined) await this.#updateSettings(pickRandom(random, this.#plan.changes));
     await this.#appendOnAllNodes();
     const name = pickRandom(random, names);
     const fault = random.below(13);
@@ -342,7 +347,7 @@ class ReplicationRun {
     else if (fault === 3) await cluster.settle(cluster.stop(name));
     else if (fault === 4) await this.#healAndStartNodes();
     else if (fault === 8) {
-      this.#run.count('linkless');
+      this.#chaos.count('linkless');
       cluster.network.faults.cutStreams(name);
     } else {
       // The edge can reach both sides.
@@ -358,8 +363,8 @@ class ReplicationRun {
   /** Makes every node append, and returns while the last records are in flight. */
   async #appendOnAllNodes(): Promise<void> {
     for (let round = 0; round < 2; round += 1) {
-      for (const name of this.#run.cluster.running) void this.#append(name);
-      await this.#run.cluster.pass(this.#run.random.below(60) / 10);
+      for (const name of this.#chaos.cluster.running) void this.#append(name);
+      await this.#chaos.cluster.pass(this.#chaos.random.below(60) / 10);
     }
   }
 
@@ -375,8 +380,8 @@ class ReplicationRun {
   }
 
   #recordFailure(error: unknown): void {
-    if (error instanceof ClusterError) this.#run.count('refused');
-    else this.#run.violations.push(String(error));
+    if (error instanceof ClusterError) this.#chaos.count('refused');
+    else this.#chaos.violations.push(String(error));
   }
 
   #nextValue(): number {
@@ -384,7 +389,7 @@ class ReplicationRun {
   }
 
   async #open(name: string): Promise<EventStream> {
-    const stream = await this.#run.cluster.node(name).streams.open('jobs');
+    const stream = await this.#chaos.cluster.node(name).streams.open('jobs');
     if (name === 'edge' || this.#consuming.has(stream)) return stream;
     this.#consuming.add(stream);
     stream.consumer('worker', consumerOptions).handle((event) => this.#checker.handle(event));
@@ -404,12 +409,12 @@ class ReplicationRun {
     if (infos.some(({ home: leader }) => leader !== first.home)) return ['there is not one leader'];
     if (replicasOf(first).length !== copies) return ['the leader does not have all its replicas'];
     const replicas = names.filter((name) =>
-      this.#run.cluster.disk(name).names.filePaths.some((path) => path.includes('jobs')),
+      this.#chaos.cluster.disk(name).names.filePaths.some((path) => path.includes('jobs')),
     );
     if (replicas.length > copies) return ['a further node still has records'];
     const events: StreamEvent[] = [];
     for await (const event of (await this.#open('a')).read({ untilNow: true })) events.push(event);
-    return this.#checker.judge(events, this.#plan.keepsSequences);
+    return this.#checker.findViolations(events, this.#plan.keepsSequences);
   }
 
   /**
@@ -417,9 +422,9 @@ class ReplicationRun {
    */
   async #waitForNoViolations(check: () => Promise<readonly string[]>): Promise<void> {
     const runCheck = (): Promise<readonly string[]> =>
-      this.#run.cluster.settle(check().catch((error: unknown) => [String(error)]));
-    const faults = await this.#run.untilNoViolations(1000, recoveryMaxMs, runCheck);
-    if (faults.length > 0) throw new ClusterError('deadline-exceeded', faults.join('; '));
+      this.#chaos.cluster.settle(check().catch((error: unknown) => [String(error)]));
+    const violations = await this.#chaos.untilNoViolations(1000, recoveryMaxMs, runCheck);
+    if (violations.length > 0) throw new ClusterError('deadline-exceeded', violations.join('; '));
   }
 }
 

@@ -30,7 +30,7 @@ export class StreamChecker {
   }
 
   /** Checks the values in the stream, and returns up to 10 violations. */
-  judge(values: readonly unknown[]): readonly string[] {
+  findViolations(values: readonly unknown[]): readonly string[] {
     const stored = new Set(values);
     const faults = stored.size === values.length ? [] : [`${values.length - stored.size} records are there twice`];
     for (const number of this.#acknowledged) {

@@ -126,6 +126,6 @@ class StreamRun {
     } catch (error) {
       return [`${name} cannot read the stream: ${String(error)}`];
     }
-    return this.#checker.judge(values).map((fault) => `${name}: ${fault}`);
+    return this.#checker.findViolations(values).map((fault) => `${name}: ${fault}`);
   }
 }

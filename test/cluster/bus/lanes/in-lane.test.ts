@@ -124,7 +124,7 @@ function openLane(
       reports: new HandledReports(),
       // The parts of a stream that a lane touches.
       stream: stream as unknown as Stream,
-      vocabulary: { decoder: createMsgpackCodec().createDecoder(), isBroken: false, topics: new Map() },
+      dictionary: { decoder: createMsgpackCodec().createDecoder(), isBroken: false, topics: new Map() },
     },
   );
   lane.begin(true, 0);

@@ -147,7 +147,7 @@ class World {
     }
     if (kind !== recordKind.event) return true;
     if (this.#window.last + 1 === this.poison) return false;
-    const number = this.#window.event();
+    const number = this.#window.countEvent();
     if (number !== undefined) this.got.push(number);
     return true;
   }

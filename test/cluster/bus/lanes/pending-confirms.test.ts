@@ -24,7 +24,7 @@ describe('bus/pending-confirms', () => {
           } else if (kind === 'end') {
             const found = pending.find(by);
             assert.equal(found, model.get(by));
-            if (found !== undefined) assert.ok(pending.end(found));
+            if (found !== undefined) assert.ok(pending.close(found));
             model.delete(by);
           } else if (steps.length % 7 === 0) {
             assert.equal(pending.takeAll().length, model.size);
@@ -44,8 +44,8 @@ describe('bus/pending-confirms', () => {
     const one = owed(1);
     const { confirming } = one;
     pending.push(one);
-    assert.equal(pending.end(one), confirming);
-    assert.deepEqual([pending.end(one), one.confirming, pending.size], [undefined, undefined, 0]);
+    assert.equal(pending.close(one), confirming);
+    assert.deepEqual([pending.close(one), one.confirming, pending.size], [undefined, undefined, 0]);
     assert.equal(pending.first(), undefined);
   });
 
@@ -56,7 +56,7 @@ describe('bus/pending-confirms', () => {
     for (let number = 2; number < 5000; number += 1) {
       const quick = owed(number);
       pending.push(quick);
-      pending.end(quick);
+      pending.close(quick);
     }
     assert.equal(pending.first(), slow);
     assert.equal(pending.find(4999), undefined);

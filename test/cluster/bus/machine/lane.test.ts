@@ -42,7 +42,7 @@ describe('protocol/bus windows', () => {
           const number = sender.nextNumber;
           sender.advance();
           tell(receiver.handleBase(number));
-          if (receiver.event() !== undefined) got.push(item);
+          if (receiver.countEvent() !== undefined) got.push(item);
         };
         const tell = (range: { from: number; to: number } | undefined): void => {
           for (let number = range?.from ?? 1; number <= (range?.to ?? 0); number += 1) told.add(number);

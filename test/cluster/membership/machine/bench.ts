@@ -33,7 +33,7 @@ export class Bench {
     options: Partial<SwimOptions> = {},
     seed = 1,
     datagramSeal?: DatagramSeal,
-    leadsTo?: SwimSetup['leadsTo'],
+    leadsTo?: SwimSetup['resolvesTo'],
   ) {
     this.#options = resolveSwimOptions(options);
     this.out = {
@@ -41,7 +41,7 @@ export class Bench {
       exchange: (to, _name, bytes) => this.exchanged.push(this.#read(to, bytes)),
       changed: ({ kind, member }) => this.events.push(`${kind} ${member.name}@${member.epoch}/${member.incarnation}`),
       refused: () => undefined,
-      phased: (phase, fault) => this.phases.push(fault === undefined ? phase : `${phase} ${fault.kind}`),
+      phaseChanged: (phase, fault) => this.phases.push(fault === undefined ? phase : `${phase} ${fault.kind}`),
     };
     this.machine = new SwimMachine(toMonotonicMs(0), {
       options: this.#options,
@@ -55,14 +55,14 @@ export class Bench {
       },
       random: new SeededRandom(seed),
       ...(datagramSeal === undefined ? {} : { datagramSeal }),
-      leadsTo,
+      resolvesTo: leadsTo,
     });
   }
 
   /** A started state machine that knows these members and has sent all updates about them. */
   static up(names: readonly string[], options: Partial<SwimOptions> = {}, seed = 1): Bench {
     const bench = new Bench(options, seed);
-    bench.machine.comeUp(toMonotonicMs(0), bench.out);
+    bench.machine.startAlone(toMonotonicMs(0), bench.out);
     for (const name of names) bench.receive(name, [{ kind: 'alive', life: life(name), incarnation: 0 }]);
     bench.clear();
     return bench;

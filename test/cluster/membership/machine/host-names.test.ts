@@ -4,7 +4,7 @@ import { Bench, life } from './bench.js';
 describe('a member that advertises a host name', () => {
   function createBench(): Bench {
     const bench = new Bench({}, 1, undefined, (address, origin) => address === 'a:1' && origin === '10.0.0.1:1');
-    bench.machine.comeUp(bench.now, bench.out);
+    bench.machine.startAlone(bench.now, bench.out);
     bench.receive('a', [{ kind: 'alive', life: life('a'), incarnation: 0 }]);
     bench.clear();
     return bench;

@@ -76,7 +76,7 @@ describe('the SWIM wire format', () => {
     assert.equal(new PacketReader('one', 1, 2).open(bytes), 'ok');
     assert.equal(new PacketReader('one', 1, 2).open(bytes.subarray(0, 4)), 'malformed');
     const notice = new PacketReader('one', 3, 4);
-    assert.equal(notice.open(writer.versionNotice(1, 2)), 'notice');
+    assert.equal(notice.open(writer.buildVersionNotice(1, 2)), 'notice');
     assert.deepEqual(notice.notice, [1, 2]);
   });
 
@@ -121,7 +121,7 @@ describe('the SWIM wire format', () => {
     const open = (bytes: Uint8Array, at: number): void => {
       bench.machine.receive(toMonotonicMs(at), 'a:1', bytes, bench.out);
     };
-    bench.machine.comeUp(toMonotonicMs(0), bench.out);
+    bench.machine.startAlone(toMonotonicMs(0), bench.out);
     for (const name of ['a', 'b', 'c']) {
       open(peer.seal(bench.packet(name, [{ kind: 'alive', life: life(name), incarnation: 0 }])).slice(), 0);
     }
@@ -175,7 +175,7 @@ const silent = {
   send: () => undefined,
   exchange: () => undefined,
   changed: () => undefined,
-  phased: () => undefined,
+  phaseChanged: () => undefined,
   refused: () => undefined,
 };
 

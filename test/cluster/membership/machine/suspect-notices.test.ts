@@ -43,7 +43,7 @@ describe('the notices to a suspect', () => {
 
   it('are postponed by a stall, like the suspicion timeout', () => {
     accuse(1);
-    suspicions.slip(5000);
+    suspicions.postponeDeadlines(5000);
     assert.equal(takeTimes()[0], 6600);
   });
 

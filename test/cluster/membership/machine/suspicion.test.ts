@@ -52,8 +52,8 @@ describe('the suspicion timeout', () => {
     assert.ok(halfway < 25_200 && halfway > 4200);
     assert.ok(book.confirm(suspicion, 'c', true));
     assert.equal(book.nextAt, 500);
-    assert.deepEqual(book.takeDue(at(499)), []);
-    assert.deepEqual(book.takeDue(at(500)), [suspicion]);
+    assert.deepEqual(book.listExpired(at(499)), []);
+    assert.deepEqual(book.listExpired(at(500)), [suspicion]);
   });
 
   it('is shortened by a single refused connection only if there is no third member', () => {
@@ -68,9 +68,9 @@ describe('the suspicion timeout', () => {
   it('is extended by the time in which the node could not receive', () => {
     const book = new Suspicions(resolveSwimOptions());
     book.start(at(0), { slot: 3, incarnation: 0 }, { members: 2 });
-    book.slip(3000);
+    book.postponeDeadlines(3000);
     assert.equal(book.nextAt, 7200);
-    assert.deepEqual(book.takeDue(at(7199)), []);
+    assert.deepEqual(book.listExpired(at(7199)), []);
   });
 
   it('is extended only by silence since the suspicion began, and by at most eight times the minimum', () => {
@@ -87,7 +87,7 @@ describe('the suspicion timeout', () => {
     const book = new Suspicions(resolveSwimOptions());
     const suspicion = book.start(at(0), { slot: 3, incarnation: 0 }, { members: 2 });
     book.extendBySilence(at(60_000), 60_000);
-    book.slip(60_000, true);
+    book.postponeDeadlines(60_000, true);
     assert.equal(suspicion.dueAt, 60_000 + 4200);
   });
 
@@ -126,7 +126,7 @@ describe('an update', () => {
       },
     };
   };
-  const freshness = { share: 0.5, least: 6 };
+  const freshness = { transmissionFraction: 0.5, transmissionsMin: 6 };
   const bytes = (mark: number, length = 100): Uint8Array => new Uint8Array(length).fill(mark);
 
   it('is transmitted as often as the formula specifies', () => {

@@ -125,16 +125,16 @@ function newHouse(inputWindow: number): ConstructorParameters<typeof ServedCall>
   const turn = new TurnClock(clock);
   return {
     clock,
-    turn,
+    cachedClock: turn,
     scope: new CallScope({ tracing: false, inheritance: false }, turn),
     interceptors: [],
     deadlines: new TimerWheel(clock),
-    active: new LiveList<ServedCall>(),
+    activeCalls: new LiveList<ServedCall>(),
     inputWindow,
-    dropped: () => undefined,
-    ended: () => undefined,
+    onItemsDropped: () => undefined,
+    onCallEnded: () => undefined,
     oneWayFailed: () => undefined,
-    threw: () => undefined,
+    onHandlerError: () => undefined,
     countLate: () => undefined,
   };
 }

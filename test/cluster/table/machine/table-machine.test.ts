@@ -100,7 +100,7 @@ describe('table machine', () => {
     pair.connect();
     pair.writer.set('t', 'a', textToBytes('1'), pair.fromWriter);
     pair.pumpWriter();
-    pair.reader.memberSeen({ name: 'w', epoch: 11 }, pair.fromReader);
+    pair.reader.memberJoined({ name: 'w', epoch: 11 }, pair.fromReader);
     pair.settle();
     assert.equal(pair.reader.findReplica('t', writerId), undefined);
     assert.ok(pair.reader.counts.stale > 0);
@@ -115,7 +115,7 @@ describe('table machine', () => {
     assert.equal(pair.reader.findReplica('t', writerId)?.rows.size, 1, 'updates of an older life change nothing');
     pair.reader.memberGone(writerId, pair.fromReader);
     assert.deepEqual(pair.changes, ['set a', 'gone']);
-    pair.reader.memberSeen(writerId, pair.fromReader);
+    pair.reader.memberJoined(writerId, pair.fromReader);
     pair.settle();
     pair.check();
   });
@@ -141,9 +141,9 @@ describe('table machine', () => {
     pair.pumpWriter();
     pair.toReader.length = 0;
     pair.gossip(0);
-    pair.gossip(tableLimits.patienceMs - 1);
+    pair.gossip(tableLimits.pullDelayMs - 1);
     assert.equal(pair.reader.counts.repairs, 0);
-    pair.gossip(tableLimits.patienceMs);
+    pair.gossip(tableLimits.pullDelayMs);
     pair.settle();
     pair.check();
     assert.equal(pair.reader.counts.repairs, 1);
@@ -189,7 +189,7 @@ describe('table machine', () => {
     );
     fc.assert(
       fc.property(fc.array(act, { maxLength: 60 }), fc.constantFrom(3, 50), (acts, logMax) => {
-        const pair = new Pair({ ...tableLimits, logMax, chunkBytes: 24, patienceMs: 10 });
+        const pair = new Pair({ ...tableLimits, logMax, chunkBytes: 24, pullDelayMs: 10 });
         pair.connect();
         for (const one of acts) {
           switch (one.kind) {
@@ -263,7 +263,11 @@ class Pair {
     this.#limits = limits;
     this.writer = new TableMachine(limits);
     this.reader = new TableMachine(limits);
-    const nothing = { heldMoved: () => undefined, wake: () => undefined, broken: () => undefined };
+    const nothing = {
+      acknowledgementsChanged: () => undefined,
+      schedulePump: () => undefined,
+      closeLink: () => undefined,
+    };
     this.fromWriter = {
       ...nothing,
       sendRows: (_link, message) => {
@@ -308,14 +312,14 @@ class Pair {
 
   pumpWriter(): void {
     const before = this.rowMessages;
-    this.writer.pump(link, { rows: 4, answers: 4 }, this.fromWriter);
+    this.writer.pump(link, { rows: 4, responses: 4 }, this.fromWriter);
     this.mostInOnePump = Math.max(this.mostInOnePump, this.rowMessages - before);
   }
 
   /** One pump of each side and one message each way. */
   step(): void {
     this.pumpWriter();
-    this.reader.pump(link, { rows: 4, answers: 4 }, this.fromReader);
+    this.reader.pump(link, { rows: 4, responses: 4 }, this.fromReader);
     const rows = this.toReader.shift();
     if (rows !== undefined) this.reader.receiveRows(link, new ByteReader(rows), this.fromReader);
     const answer = this.toWriter.shift();

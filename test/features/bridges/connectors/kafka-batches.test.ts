@@ -21,7 +21,7 @@ async function read(bytes: Buffer, offset = 0n) {
   const reading = new PartitionReading(kafka, answer, offset, 100_000);
   const values: Buffer[] = [];
   for await (const chunk of reading.chunks()) values.push(...chunk.map(({ value = [] }) => Buffer.from(value)));
-  return { values, offset: reading.offset, fault: reading.fault };
+  return { values, offset: reading.offset, fault: reading.error };
 }
 
 describe('the batches from Kafka', () => {

@@ -81,7 +81,7 @@ describe('the rows for an SQL table', () => {
 
   it('get the same cell from a long value with and without slicing, and an array literal from a list', async () => {
     const dialect = await loadPostgresql();
-    const parts = { dialect, isFull: countSteps(100) };
+    const parts = { dialect, isSliceUsedUp: countSteps(100) };
     for (const kind of ['json', 'other', 'binary'] as const) {
       for (const value of [readings, 'ä"'.repeat(150_000), Buffer.alloc(60_000, 97)]) {
         const type = { kind, isArray: false };

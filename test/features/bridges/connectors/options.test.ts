@@ -9,7 +9,9 @@ describe('the fields of an HTTP bridge', () => {
     const values = { secret: 'the key\n', headers: { token: 'the token\n' } };
     const typed = { secret: 'key.txt', headers: { token: 'token.txt' } };
     const tools = createFileTools(new Simulator({ seed: 1 }), {}, true);
-    const { secret, headers } = new Fields([], values, typed, { ...tools, options: { from: 'file' } }).take(httpFields);
+    const { secret, headers } = new Fields([], values, typed, { ...tools, options: { from: 'file' } }).parseGroup(
+      httpFields,
+    );
     assert.deepEqual([await secret?.(), await headers?.['token']?.()], ['the key\n', 'the token']);
   });
 });

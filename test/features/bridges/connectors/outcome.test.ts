@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { Outcome } from '../../../../src/features/bridges/connectors/outcome.js';
+import { BatchOutcome } from '../../../../src/features/bridges/connectors/outcome.js';
 import type { Clock } from '../../../../src/base/clock.js';
 import type { BridgeMessage } from '../../../../src/features/bridges/api/bridge.js';
 
@@ -8,7 +8,7 @@ import type { BridgeMessage } from '../../../../src/features/bridges/api/bridge.
 async function run(areBad: readonly boolean[], sendTimeoutMs: number) {
   let requests = 0;
   const stored: number[] = [];
-  const outcome = new Outcome(
+  const outcome = new BatchOutcome(
     areBad.map((value) => ({ value, key: 'k' }) as BridgeMessage),
     { clock: { now: () => requests } as Clock, sendTimeoutMs },
   );
@@ -54,7 +54,7 @@ describe('the outcome of a batch', () => {
 
   it('sends no later message of a key after an ambiguous failure', async () => {
     const batch = ['a', 'b', 'a'].map((key) => ({ key }) as BridgeMessage);
-    const outcome = new Outcome(batch, { clock: { now: () => 0 } as Clock, sendTimeoutMs: 100 });
+    const outcome = new BatchOutcome(batch, { clock: { now: () => 0 } as Clock, sendTimeoutMs: 100 });
     const tried: number[] = [];
     for (const item of outcome.encode(({ key }) => key)) {
       await outcome.send([item], () => {
@@ -74,7 +74,7 @@ describe('the outcome of a batch', () => {
   it('keeps the stored messages as delivered when good messages need too many requests', async () => {
     let nowMs = 0;
     const batch = ['a', 'b', 'c'].map((key) => ({ key }) as BridgeMessage);
-    const outcome = new Outcome(batch, { clock: { now: () => nowMs } as Clock, sendTimeoutMs: 100 });
+    const outcome = new BatchOutcome(batch, { clock: { now: () => nowMs } as Clock, sendTimeoutMs: 100 });
     const store = (): Promise<undefined> => Promise.resolve(void (nowMs += 40));
     for (const item of outcome.encode(({ key }) => key)) await outcome.send([item], store);
     assert.deepEqual(

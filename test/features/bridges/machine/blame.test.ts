@@ -114,7 +114,7 @@ describe('the attribution of an ambiguous failure', () => {
       bench.add('a', 3);
       bench.pass(1000);
       const batch = bench.take();
-      bench.bury(bench.window.takeStuck());
+      bench.bury(bench.window.takeOldestFailed());
       const { waiting, inFlight } = bench.window.counters(4);
       assert.deepEqual([bench.dead, waiting, inFlight], [[1], 2, 0]);
       if (ending === 'is recalled') bench.window.requeueInFlight();
@@ -130,7 +130,7 @@ describe('the attribution of an ambiguous failure', () => {
     const bench = new Bench();
     bench.add('a');
     bench.take();
-    assert.equal(bench.window.takeStuck(), undefined);
+    assert.equal(bench.window.takeOldestFailed(), undefined);
   });
 
   it('settles each message once, and keeps the order of each key, through outages, lost connections and skips', () => {
@@ -144,7 +144,7 @@ describe('the attribution of an ambiguous failure', () => {
         if (drawUnit(random) < 0.1) isBroken = !isBroken;
         bench.nowMs += drawUnit(random) * 200;
         const batch = bench.window.take(bench.nowMs);
-        if (drawUnit(random) < 0.05) bench.bury(bench.window.takeStuck());
+        if (drawUnit(random) < 0.05) bench.bury(bench.window.takeOldestFailed());
         if (drawUnit(random) < 0.1) bench.window.requeueInFlight();
         else if (batch?.some(({ sequence }) => bench.dead.includes(sequence)) === true) bench.window.requeueInFlight();
         else if (batch !== undefined) bench.answer(batch);

@@ -76,7 +76,7 @@ describe("the revocation of a device's logins, when a node learns of it late", (
   it('keeps the pending values of a new device with the same name', async () => {
     const { node, host, hear, cluster } = await startLate();
     await cluster.settle(node.devices.put('p/d'));
-    host.held.storeValues('p/d', node.parts.clock.wallMs(), { level: 1 }, false);
+    host.localDevices.storeValues('p/d', node.parts.clock.wallMs(), { level: 1 }, false);
     await hear('was removed');
     await cluster.pass(3000);
     assert.deepEqual((await cluster.settle(node.devices.read('p/d'))).properties, { level: 1 });

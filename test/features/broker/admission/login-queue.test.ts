@@ -49,7 +49,7 @@ class Rig {
 describe('the login queue', () => {
   it('starts only a few logins while the messages of connected clients are delayed, and more afterwards', () => {
     const rig = new Rig();
-    for (let count = 0; count < 100; count += 1) rig.queue.noteOutcome(rig.clock.now() - 5000);
+    for (let count = 0; count < 100; count += 1) rig.queue.noteMessageFinished(rig.clock.now() - 5000);
     for (let count = 0; count < 100; count += 1) rig.connect(undefined, true);
     assert.equal(rig.begunCount, 16);
     rig.clock.run(1500);
@@ -59,7 +59,7 @@ describe('the login queue', () => {
   it('starts only a few logins while no message of connected clients completes', () => {
     const rig = new Rig();
     for (let count = 0; count < 100; count += 1) {
-      rig.queue.noteArrival(rig.clock.now());
+      rig.queue.noteMessageArrived(rig.clock.now());
       rig.clock.run(20);
     }
     for (let count = 0; count < 100; count += 1) rig.connect(undefined, true);

@@ -21,8 +21,8 @@ describe('a device that has subscribed and reported', () => {
       await fleet.open(node, true);
       return {
         accept: (client) => fleet.accept(node.name, client),
-        findCommandsIn: () => undefined,
-        reportUnwanted: () => undefined,
+        findCommandFilter: () => undefined,
+        reportUnreceived: () => undefined,
       };
     };
     await brokers.startAll();

@@ -26,7 +26,7 @@ function open(clock: SpentClock, log: string[], onFrame: (bytes: Uint8Array) => 
       onFrame(bytes);
       return 'more';
     },
-    onGarbage: () => assert.fail('garbage'),
+    onInvalidPacket: () => assert.fail('garbage'),
     onSilence: () => assert.fail('silence'),
     onClosed: () => void log.push('closed'),
   };
@@ -57,7 +57,7 @@ describe('MQTT channels', () => {
     it(`resume reading after ${how}, because a connection reports its close only after its unread bytes`, () => {
       const [clock, log] = [new SpentClock(), new Array<string>()];
       const channel: MqttChannel = open(clock, log, () => channel[how]());
-      findWriteTimeSlice(clock).count(17 * 2 ** 20);
+      findWriteTimeSlice(clock).countMessage(17 * 2 ** 20);
       channel.onBytes(Uint8Array.of(0xe0, 1, 0));
       clock.countTurns(() => 0);
       assert.deepEqual(log, ['pause', 'packet 0', 'resume']);

@@ -12,7 +12,7 @@ describe('messages that seem expired while the clock is uncertain', () => {
   it('are dropped first when the queue reaches its byte limit', () => {
     const dropped: string[] = [];
     const slot = createSlot([], { queueBytesMax: 30 }, undefined, {
-      doubtMs: () => 3_600_000,
+      clockUncertaintyMs: () => 3_600_000,
       onDropped: (why, _clientId, topic) => void dropped.push(`${topic} ${why}`),
     });
     const doubted = ['t/a', 't/b', 't/c'].map((topic) => publish(topic, startMs - 1));

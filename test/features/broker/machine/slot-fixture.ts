@@ -27,7 +27,7 @@ export function createSlot(
     counters: createBrokerCounters(),
     subscribers: new StoredSubscribers(new Simulator({ seed: 1 })),
     writtenBytes: 0,
-    nameJob: () => ({ source: 'job', number: (jobs += 1) }),
+    createJobId: () => ({ source: 'job', number: (jobs += 1) }),
     isBroker: () => true,
     findPresentMs: () => 0,
     isLost: () => false,

@@ -44,7 +44,7 @@ describe('desired state under failures', function faults() {
     const thing = Thing.connect(fleet, 'n2', 'p/a', 'forget');
     await cluster.settle(devices.want('p/*', { on: true }));
     await cluster.until(() => thing.writes.length === 1);
-    const { outbox } = (await loadDevices(cluster.node('n2'))).host.held;
+    const { outbox } = (await loadDevices(cluster.node('n2'))).host.localDevices;
     await cluster.pass(2000);
     outbox.activityOf = () => ({ values: [['on', 1, true]], log: [] });
     assert.deepEqual([await stateOf(cluster, 'p/a', 12_000), thing.writes.length], ['in-sync', 1]);

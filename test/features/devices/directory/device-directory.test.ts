@@ -5,7 +5,7 @@ import { createMsgpackCodec, createViewingCodec } from '../../../../src/io/codec
 import { type LogFields, silentLogger } from '../../../../src/base/logger.js';
 import { textToBytes } from '../../../../src/base/text.js';
 import { nameToRef, refToName } from '../../../../src/features/devices/directory/device-name.js';
-import { DirectoryWire, hashHolder, readHead } from '../../../../src/features/devices/directory/device-record.js';
+import { DirectoryWire, hashHolder, readHeader } from '../../../../src/features/devices/directory/device-record.js';
 import { devicesContract } from '../../../../src/features/devices/operations.js';
 import type { Devices } from '../../../../src/features/devices/api.js';
 import { addProduct } from '../desired/desired-fixture.js';
@@ -314,7 +314,7 @@ describe('the device directory', () => {
       [record.entry, record.kept?.[0]?.name, wire.activityOf(record).values],
       [{ labels: { site: 'north' } }, 'fan', [['t', 5, 21.5]]],
     );
-    assert.equal(readHead(bytes).holder, hashHolder('n1', 7));
+    assert.equal(readHeader(bytes).holderHash, hashHolder('n1', 7));
     assert.throws(() => wire.readRecord(Uint8Array.of(2)), { code: 'incompatible' });
   });
 });

@@ -36,7 +36,8 @@ describe('device records that fill the memory @slow', () => {
     cluster.kill('a', 'reset');
     await cluster.settle(fleet.start('a', { data: 'data' }));
     const { devices } = cluster.node('a');
-    const hasConcern = (): boolean => /records of devices/.test(JSON.stringify(healthOf(cluster.node('a')).list()));
+    const hasConcern = (): boolean =>
+      /records of devices/.test(JSON.stringify(healthOf(cluster.node('a')).listRaisedWarnings()));
     assert.equal((await cluster.settle(devices.get('p/a'))).kept?.length, 1);
     await cluster.pass(1000);
     await assert.rejects(cluster.settle(devices.put('p/c', { settings: { long } })), refusal);

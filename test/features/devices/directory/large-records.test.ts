@@ -68,7 +68,7 @@ describe('devices whose queued commands make their records large', () => {
     await cluster.startAll({});
     const { devices } = cluster.node('a');
     const times = new Set<number>();
-    mock.method(CommandQueue.prototype, 'keep', async () => void times.add(cluster.simulator.now()));
+    mock.method(CommandQueue.prototype, 'enqueue', async () => void times.add(cluster.simulator.now()));
     const keep = (id: number) => devices.command(`p/${id}`, 'a', 'x'.repeat(16_000), { ifOffline: 'keep' });
     await cluster.settle(Promise.all([1, 2, 3, 4].map(keep)));
     assert.equal(times.size, 4);
@@ -85,7 +85,7 @@ describe('devices whose queued commands make their records large', () => {
       if (Array.isArray(value) && value[0] === 'keep') times.encoded = cluster.simulator.now();
       return encode.call(this, value);
     });
-    mock.method(CommandQueue.prototype, 'keep', async () => void (times.kept = cluster.simulator.now()));
+    mock.method(CommandQueue.prototype, 'enqueue', async () => void (times.kept = cluster.simulator.now()));
     await cluster.settle(devices.command('p/d', 'a', 'x'.repeat(16_000), { ifOffline: 'keep' }));
     assert.ok(times.encoded > 0 && times.kept > times.encoded);
   });

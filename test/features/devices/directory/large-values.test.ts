@@ -27,7 +27,7 @@ describe('latest values above their limits', () => {
     let timeMs = 0;
     const report = async (name: string, pauseMs: number, ...reports: Record<string, unknown>[]): Promise<string[]> => {
       for (const properties of reports) {
-        directory.host.held.storeValues(name, (timeMs += 1), properties, true);
+        directory.host.localDevices.storeValues(name, (timeMs += 1), properties, true);
         if (pauseMs > 0) await cluster.pass(pauseMs);
       }
       await cluster.pass(5000);

@@ -21,12 +21,12 @@ describe('the parts of a device that were saved at earlier shutdowns', () => {
   ] satisfies [string, SavedPart, SavedPart, SavedPart | 'same' | undefined][]) {
     it(title, () => {
       const parts = [expected === 'same' ? earlier : (expected ?? [])].flat();
-      assert.deepEqual(findNeededParts([earlier], next, codec), { parts, isCut: false });
+      assert.deepEqual(findNeededParts([earlier], next, codec), { parts, hasDroppedParts: false });
     });
   }
 
   it('lose the oldest ones beyond 128 KiB, and report the truncation', () => {
     const earlier = Array.from({ length: 40 }, (_, at) => toPart(at, [`p${at}`, at, 'x'.repeat(4000)]));
-    assert.deepEqual(findNeededParts(earlier, toPart(40), codec), { parts: earlier.slice(-32), isCut: true });
+    assert.deepEqual(findNeededParts(earlier, toPart(40), codec), { parts: earlier.slice(-32), hasDroppedParts: true });
   });
 });

@@ -111,7 +111,7 @@ describe('the latest values that the last node of a cluster has saved at shutdow
     await start('b');
     await save(['again'], { level: 2 });
     await start('b');
-    (await cluster.settle(loadDevices(cluster.node('b')))).host.held.onRemoved('p/again', removedMs);
+    (await cluster.settle(loadDevices(cluster.node('b')))).host.localDevices.onRemoved('p/again', removedMs);
     // The call that is on its way with the values ends meanwhile.
     await cluster.pass(30_000);
     await start('a', 'c');
@@ -165,7 +165,7 @@ describe('the latest values that are pending on a node that learns late of a rem
       const removedMs = clock.wallMs();
       await cluster.pass(10);
       keepNow(attach('after'), { after: 1 }, clock.wallMs());
-      host.held.onRemoved('p/again', removedMs, true);
+      host.localDevices.onRemoved('p/again', removedMs, true);
       await cluster.pass(3000);
       const { devices } = cluster.node('a');
       const { properties } = await cluster.settle(devices.read('p/again'));

@@ -18,21 +18,22 @@ describe('large latest values that wait to be written to their records', () => {
       { slotOf: () => 0, call } as unknown as Owners,
       {
         evict: () => undefined,
-        onOvertaken: () => undefined,
+        raiseConnectionNumber: () => undefined,
         findSince: () => 0,
         reportDrop: (name) => dropped.add(name),
       },
       640_000,
     );
     // Each takes about 22 kB, and the capacity is 80 kB.
-    const reportHeavy = (name: string): void => outbox.report(name, 1, { a: Array.from({ length: 256 }, () => ({})) });
+    const reportHeavy = (name: string): void =>
+      outbox.addValues(name, 1, { a: Array.from({ length: 256 }, () => ({})) });
     const changed = { more: {} };
-    outbox.report('changed', 1, { a: changed });
+    outbox.addValues('changed', 1, { a: changed });
     changed.more = new Map();
-    outbox.report('changed', 2, { a: 'plain' });
+    outbox.addValues('changed', 2, { a: 'plain' });
     outbox.forget('changed');
     for (const name of ['h1', 'h2', 'h3', 'h4', 'h5', 'h6']) reportHeavy(name);
-    outbox.report('usual', 1, { temperature: 20, state: 'on' });
+    outbox.addValues('usual', 1, { temperature: 20, state: 'on' });
     await clock.runAsync(10);
     assert.deepEqual([[...dropped], told], [['h6'], ['h2 1', 'h3 1', 'h4 1', 'h5 1']]);
     reportHeavy('h6');
@@ -52,9 +53,14 @@ describe('the latest values of many devices without a backup', () => {
     const outbox = new UpdateOutbox(
       { clock, throttle: { awaitTurn: async () => undefined } } as unknown as DirectoryContext,
       { slotOf: (name: string) => Number(name) % 100, call } as unknown as Owners,
-      { evict: () => undefined, onOvertaken: () => undefined, findSince: () => 0, reportDrop: () => assert.fail() },
+      {
+        evict: () => undefined,
+        raiseConnectionNumber: () => undefined,
+        findSince: () => 0,
+        reportDrop: () => assert.fail(),
+      },
     );
-    for (let device = 0; device < 1000; device += 1) outbox.report(String(device), 1, { temperature: 20 });
+    for (let device = 0; device < 1000; device += 1) outbox.addValues(String(device), 1, { temperature: 20 });
     await clock.runAsync(1010);
     assert.equal(calls.length, 25);
     await clock.runAsync(750);

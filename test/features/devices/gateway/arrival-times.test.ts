@@ -35,7 +35,7 @@ async function startGateway(isOn = true) {
         return { kind: 'kept', reached: 1, missing: 0 };
       },
     },
-    notes: { isOn, isRecorded: (product) => isOn && product === 'p' },
+    history: { isOn, isRecorded: (product) => isOn && product === 'p' },
     component,
     protocol: Object.assign(new JsonProtocol(), { decode: () => items }),
     sessions: new SessionTable(),

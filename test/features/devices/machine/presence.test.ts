@@ -4,7 +4,7 @@ import {
   toNodeLostClaim,
   mergeClaims,
   judgeClaim,
-  Versions,
+  ClaimVersions,
 } from '../../../../src/features/devices/machine/presence.js';
 
 const online = (node: string, version: number, session = version): Claim => ({
@@ -37,8 +37,8 @@ describe('claims about a device', () => {
   });
 
   it('get increasing even versions, even from a slow clock', () => {
-    const versions = new Versions();
-    for (const version of [9001, Infinity, 2 ** 53]) versions.see(version);
+    const versions = new ClaimVersions();
+    for (const version of [9001, Infinity, 2 ** 53]) versions.observe(version);
     assert.deepEqual([versions.next(1), versions.next(1), versions.next(10)], [9002, 9004, 10_000]);
   });
 });

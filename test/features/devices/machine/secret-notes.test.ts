@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import {
   changeSecrets,
-  findEnrolRefusal,
-  findProof,
+  findProvisioningRefusal,
+  verifyLoginSecret,
   type SecretChange,
   type SecretMap,
   withRemovedNotes,
@@ -26,7 +26,7 @@ const rotate = (secret: string, nowMs: number, untilMs: number): SecretChange =>
   overlap: { sinceMs: nowMs, untilMs },
 });
 const valid = (secrets: SecretMap, nowMs: number): string[] =>
-  ['a', 'b', 'c'].filter((given) => findProof(secrets, ({ password }) => password === given, name, nowMs));
+  ['a', 'b', 'c'].filter((given) => verifyLoginSecret(secrets, ({ password }) => password === given, name, nowMs));
 
 describe('the notes of secrets', () => {
   it('let a secret be reissued until it is used, and the second of two steps sees the first', () => {
@@ -38,9 +38,9 @@ describe('the notes of secrets', () => {
 
   it('take into account what an older node did: a login, or a new password', () => {
     const secrets = change({}, issue('a'));
-    assert.equal(findEnrolRefusal({ entry: { secrets } }), undefined);
-    assert.match(findEnrolRefusal({ entry: { secrets }, claim: { version: 5 } }) ?? '', /of its own/);
-    assert.match(findEnrolRefusal({ entry: { secrets: { ...secrets, password: 'b' } } }) ?? '', /of its own/);
+    assert.equal(findProvisioningRefusal({ entry: { secrets } }), undefined);
+    assert.match(findProvisioningRefusal({ entry: { secrets }, claim: { version: 5 } }) ?? '', /of its own/);
+    assert.match(findProvisioningRefusal({ entry: { secrets: { ...secrets, password: 'b' } } }) ?? '', /of its own/);
     assert.deepEqual(valid({ ...change({ password: 'a' }, rotate('b', 10, 100)), password: 'c' }, 20), ['c']);
   });
 

@@ -44,9 +44,9 @@ describe('the timeout for a device', () => {
     const known = new UptimeSpans(0);
     known.add([[0, 900_000]]);
     const ends = (): number[] => [true, false].map((needsLogin) => known.findEndMs(0, 50_000, 900_000, needsLogin));
-    for (let atMs = 0; atMs < 900_000; atMs += 20_000) known.addQueue([atMs, atMs + 2000]);
+    for (let atMs = 0; atMs < 900_000; atMs += 20_000) known.addLoginBacklog([atMs, atMs + 2000]);
     assert.deepEqual(ends(), [56_000, 50_000]);
-    known.addQueue([0, 900_000]);
+    known.addLoginBacklog([0, 900_000]);
     assert.deepEqual(ends(), [350_000, 50_000]);
   });
 
@@ -56,7 +56,7 @@ describe('the timeout for a device', () => {
       [0, 40_000],
       [100_000, 900_000],
     ]);
-    known.addQueue([100_000, 160_000]);
+    known.addLoginBacklog([100_000, 160_000]);
     assert.equal(known.findEndMs(0, 50_000, 900_000), 190_000);
   });
 });

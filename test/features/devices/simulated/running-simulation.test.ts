@@ -38,7 +38,7 @@ function start(ports: number): { cluster: SimCluster; simulation: RunningSimulat
   const cluster = new SimCluster(1, []);
   const clock = cluster.simulator;
   const product = { name: 'p' };
-  const settings = read(simulationFields, { product, brokers: 'broker', rate: 100_000 }, { of: 'the test' });
+  const settings = read(simulationFields, { product, brokers: 'broker', rate: 100_000 }, { ownerName: 'the test' });
   let used = 0;
   const dial = async (): Promise<Connection> => {
     if (used === ports) throw Object.assign(new Error('no port'), { code: 'EADDRNOTAVAIL' });

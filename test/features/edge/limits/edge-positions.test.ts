@@ -45,7 +45,7 @@ describe('an edge that makes up position names', () => {
       };
       for (let index = 0; index < 20; index += 1) await name(index);
       assert.deepEqual([await name(20), await name(0)], ['overloaded', 'taken']);
-      const concerns = healthOf(pair.cluster.node('hub')).list();
+      const concerns = healthOf(pair.cluster.node('hub')).listRaisedWarnings();
       assert.ok(concerns.some(({ subject }) => subject === 'new logs of edge edge1'));
       await pair.append('edge', 'kept', ['after']);
       await pair.cluster.pass(3000);

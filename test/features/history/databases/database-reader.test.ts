@@ -20,7 +20,7 @@ function openDatabase(value: number, { countsMeters = true, rowsMax = Infinity }
     total: 0,
   };
   const database: HistoryDatabase = {
-    countsMeters,
+    supportsIncrease: countsMeters,
     summarize: async ({ devices, limit }) => {
       statements.summaries += 1;
       const rows = devices.map((device) => ({ ...cells, device, property: 'x' }));

@@ -64,7 +64,7 @@ class Plant extends SimCluster {
 
   /** What `scalebus status` shows as lost. */
   get losses(): string {
-    const concerns = healthOf(hostOf(this.any)).list();
+    const concerns = healthOf(hostOf(this.any)).listRaisedWarnings();
     return concerns.flatMap(({ kind, message }) => (kind === 'lost' ? [message] : [])).join();
   }
 
@@ -127,7 +127,7 @@ class Plant extends SimCluster {
       expire: nothing,
       removeRange: async () => true,
       close: nothing,
-      countsMeters: true,
+      supportsIncrease: true,
       devicesPerRemovalMax: 1,
       listDevices: none,
       summarize: none,

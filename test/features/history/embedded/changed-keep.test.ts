@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { toEmbeddedSettings } from '../../../../src/features/history/embedded/embedded-settings.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
-import { OwnTimes } from '../../../../src/features/history/intake/own-times.js';
+import { TimestampAssigner } from '../../../../src/features/history/intake/own-times.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import { LoneHistory } from './lone-history.js';
 
@@ -71,10 +71,10 @@ describe('the retention (`keep`) of an embedded history', () => {
     const history = await new LoneHistory().start();
     const settings = { keepMs: 30 * dayMs, keepSummariesMs: 730 * dayMs, inboxBytesMax: 1e9 };
     const definition = { name: 'test', tenant: undefined, products: undefined, document: undefined, settings };
-    const { take } = toEmbeddedSettings(hostOf(history.node), { ...definition, owns: () => true });
+    const { eventToRows: take } = toEmbeddedSettings(hostOf(history.node), { ...definition, owns: () => true });
     const countAfter = (path: string, timeMs: number): number => {
       const value = { timeMs, properties: { n: 1 } };
-      take({ topic: `/device/pump/1/message/${path}`, value, timeMs: history.todayMs }, new OwnTimes());
+      take({ topic: `/device/pump/1/message/${path}`, value, timeMs: history.todayMs }, new TimestampAssigner());
       return history.counts.of('dropped_total');
     };
     assert.equal(countAfter('property/report', history.todayMs - 730 * dayMs), 0);
@@ -90,10 +90,10 @@ describe('the retention (`keep`) of an embedded history', () => {
     await history.start();
     const settings = { keepMs: 30 * dayMs, keepSummariesMs: 30 * dayMs, inboxBytesMax: 1e9 };
     const definition = { name: 'test', tenant: undefined, products: undefined, document: undefined, settings };
-    const { take } = toEmbeddedSettings(hostOf(history.node), { ...definition, owns: () => true });
+    const { eventToRows: take } = toEmbeddedSettings(hostOf(history.node), { ...definition, owns: () => true });
     history.setDay(365);
     const [value, timeMs] = [{ timeMs: history.todayMs }, history.node.parts.clock.wallMs()];
-    take({ topic: '/device/pump/1/message/event/door', value, timeMs }, new OwnTimes());
+    take({ topic: '/device/pump/1/message/event/door', value, timeMs }, new TimestampAssigner());
     assert.equal(history.counts.of('dropped_total'), 0);
   });
 });

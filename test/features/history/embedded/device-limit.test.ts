@@ -4,7 +4,7 @@ import { neverCancelled, runSimHistory } from '../../../../src/testing/scenarios
 import { LoneHistory } from './lone-history.js';
 
 /** Space for three devices with short names. */
-const settings = { sizes: { ...findStoreSizes(), namesBytes: 400 } };
+const settings = { sizes: { ...findStoreSizes(), deviceListBytes: 400 } };
 const refusal = { code: 'too-large', message: /history test cannot record further devices/ };
 
 describe('the device list of an embedded history', () => {

@@ -28,7 +28,7 @@ async function listStored(history: LoneHistory): Promise<unknown[]> {
 
 function listConcerns({ node }: LoneHistory): string[] {
   return healthOf(node)
-    .list()
+    .listRaisedWarnings()
     .map(({ subject }) => subject);
 }
 

@@ -7,7 +7,7 @@ function createGuard(disk: { spareBytes: number }): HeadroomGuard {
   const readHeadrooms = async () => [
     { node: 'a', untilShortBytes: disk.spareBytes, untilFullBytes: disk.spareBytes + 50 },
   ];
-  return new HeadroomGuard({ clock: new Simulator({ seed: 1 }), readHeadrooms }, async () => false);
+  return new HeadroomGuard({ clock: new Simulator({ seed: 1 }), readFreeSpace: readHeadrooms }, async () => false);
 }
 
 describe('the headroom guard of a leader', () => {
@@ -30,17 +30,17 @@ describe('the headroom guard of a leader', () => {
   it('aborts a job before it reaches the reserve if others take its space', async () => {
     const disk = { spareBytes: 800 };
     const claim = await createGuard(disk).claim(500);
-    await claim.take(200);
+    await claim.consume(200);
     disk.spareBytes = 199;
-    await assert.rejects(claim.take(200), { code: 'disk-full' });
+    await assert.rejects(claim.consume(200), { code: 'disk-full' });
   });
 
   it('lets only work that frees space use the reserve', async () => {
     const headroom = createGuard({ spareBytes: 0 });
     await assert.rejects(headroom.claim(1), { code: 'disk-full' });
-    await headroom.checkFreeing(1000, async () => 50);
+    await headroom.checkForSpaceFreeingWork(1000, async () => 50);
     await assert.rejects(
-      headroom.checkFreeing(1000, async () => 51),
+      headroom.checkForSpaceFreeingWork(1000, async () => 51),
       { code: 'disk-full' },
     );
   });

@@ -89,7 +89,7 @@ describe('the leader of an embedded history', () => {
     'the inbox': (history) => history.cluster.settle(history.cluster.stop('a')),
     async 'a young table'(history) {
       // So many readings fill the memory.
-      const properties = { text: 'x'.repeat(2 * smallSizes.freshBytes) };
+      const properties = { text: 'x'.repeat(2 * smallSizes.bufferBytes) };
       for (const timeMs of [1, 2]) {
         await history.write({ device: 'pump/2', timeMs: history.todayMs + timeMs, properties });
       }
@@ -135,7 +135,7 @@ describe('the leader of an embedded history', () => {
   it('compacts for several callers while a writer keeps its memory full @slow', async () => {
     const history = await new LoneHistory().start();
     const { store, cluster, todayMs } = history;
-    const properties = { text: 'x'.repeat(2 * smallSizes.freshBytes) };
+    const properties = { text: 'x'.repeat(2 * smallSizes.bufferBytes) };
     const compactions: Promise<unknown>[] = [];
     const write = async (): Promise<void> => {
       for (let n = 0; n < 40; n += 1) {
@@ -199,7 +199,7 @@ describe('the leader of an embedded history', () => {
     await history.cluster.pass(20_000);
     const concerns = (): readonly string[] =>
       healthOf(history.node)
-        .list()
+        .listRaisedWarnings()
         .map(({ subject }) => subject);
     assert.ok(concerns().includes('the compaction of history test'), concerns().join());
     assert.deepEqual(await totalOf(history), [1, 1, 0]);
@@ -221,7 +221,7 @@ describe('the leader of an embedded history', () => {
     await history.cluster.pass(6000);
     assert.deepEqual(await history.points(['pump/1']), [at(history.todayMs, 2)]);
     assert.match((await history.notes()).join(), /from 2025-12-30T00:00:00.000Z to \S+ stored data was lost/);
-    assert.equal(healthOf(history.node).list()[0]?.kind, 'lost');
+    assert.equal(healthOf(history.node).listRaisedWarnings()[0]?.kind, 'lost');
   });
 
   for (const part of ['commits', 'inbox']) {
@@ -275,7 +275,7 @@ describe('the leader of an embedded history', () => {
       // Only the end of an erasure is followed by a flush, and this caller does not wait for it.
       const cancel = new CancelSource();
       const refused = assert.rejects(history.store.compact(cancel));
-      await cluster.until(() => healthOf(history.node).list()[0]?.kind === 'lost');
+      await cluster.until(() => healthOf(history.node).listRaisedWarnings()[0]?.kind === 'lost');
       cancel.cancel(new ClusterError('cancelled', 'enough'));
       await cluster.settle(refused);
       await cluster.pass(6000);
@@ -329,7 +329,7 @@ describe('the leader of an embedded history', () => {
     const take = (): never => {
       throw new RangeError('nested too deeply');
     };
-    const history = await new LoneHistory({ take }).start();
+    const history = await new LoneHistory({ eventToRows: take }).start();
     const timeMs = history.todayMs - dayMs;
     const inbox = await history.cluster.settle(history.node.streams.open('history.test.inbox'));
     const bad = [7, [at(-1, 1)], [at(timeMs, Number.NaN)]];
@@ -435,7 +435,7 @@ describe('the leader of an embedded history', () => {
   });
 
   it('splits the day of a high-rate device into blocks, and merges late readings into them @slow', async () => {
-    const history = await new LoneHistory({ sizes: { ...findStoreSizes(), freshBytes: 500_000 } }).start();
+    const history = await new LoneHistory({ sizes: { ...findStoreSizes(), bufferBytes: 500_000 } }).start();
     const startMs = history.todayMs - dayMs;
     for (const offset of [1, 0]) {
       await history.write(
@@ -477,7 +477,7 @@ describe('the leader of an embedded history', () => {
   });
 
   it('reclaims the disk space behind a table that a far-future timestamp keeps alive @slow', async () => {
-    const history = await new LoneHistory({ keepMs: dayMs, sizes: { ...smallSizes, freshBytes: 1e6 } }).start();
+    const history = await new LoneHistory({ keepMs: dayMs, sizes: { ...smallSizes, bufferBytes: 1e6 } }).start();
     await history.write(at(history.todayMs + 9000 * dayMs, 7, 'wild/1'));
     const records: number[] = [];
     for (let day = 0; day < 24; day += 1) {

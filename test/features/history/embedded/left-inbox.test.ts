@@ -13,7 +13,7 @@ describe('the inbox of a history whose option was removed', () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     const subjects = async (): Promise<string[]> => {
       await cluster.pass(61_000);
-      const concerns = healthOf(cluster.node('a')).list();
+      const concerns = healthOf(cluster.node('a')).listRaisedWarnings();
       return concerns.map(({ subject }) => subject);
     };
     await cluster.settle(cluster.start('a', { data: 'data', history: true }));

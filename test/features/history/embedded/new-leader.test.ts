@@ -109,7 +109,7 @@ describe('a query whose leader changes after it has reported the completeness of
     const asker = new Asker(history);
     const disk = history.cluster.disk('a');
     const moveToLessMemory = (): Promise<void> => {
-      settings.sizes = { ...settings.sizes, freshBytes: 8000 };
+      settings.sizes = { ...settings.sizes, bufferBytes: 8000 };
       disk.faults.totalBytes = disk.names.usedBytes + 5000;
       return replaceLeader(history);
     };

@@ -286,7 +286,7 @@ describe('an embedded history with partitions', function partitions() {
       await site.ask(site.stop('a'));
       await site.add({ partitions: other });
       const messages = healthOf(site.node('a'))
-        .list()
+        .listRaisedWarnings()
         .map(({ message }) => message);
       assert.match(messages.join(), new RegExp(`stored with partitions: ${stored}, .* export the readings`));
       await assert.rejects(site.count(), /does not run/);

@@ -33,7 +33,7 @@ describe('the cost of a typical report in an embedded history', () => {
   it('includes no copy of its readings, unless one must be changed', () => {
     const intake = new HistoryIntake({ tenant: undefined, onDrop: () => undefined });
     const take = (properties: object): unknown =>
-      intake.take({ topic, value: { properties }, timeMs: 1 }).points[0]?.properties;
+      intake.eventToRows({ topic, value: { properties }, timeMs: 1 }).points[0]?.properties;
     const usual = { heat: 21.5, on: true };
     assert.equal(take(usual), usual);
     assert.deepEqual(take({ heat: -0 }), { heat: 0 });

@@ -28,8 +28,8 @@ class Site {
       await fleet.open(node, true);
       return {
         accept: (client) => fleet.accept(node.name, client),
-        findCommandsIn: () => undefined,
-        reportUnwanted: () => undefined,
+        findCommandFilter: () => undefined,
+        reportUnreceived: () => undefined,
       };
     };
   }

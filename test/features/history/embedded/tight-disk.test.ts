@@ -35,7 +35,7 @@ function hasTraces(disk: SimDisk): boolean {
 }
 
 function listConcerns({ node }: LoneHistory): string {
-  const concerns = healthOf(node).list();
+  const concerns = healthOf(node).listRaisedWarnings();
   return concerns.map(({ subject, message }) => `${subject}: ${message}`).join();
 }
 

@@ -16,7 +16,7 @@ function makeList(): readonly number[] {
 function take(topic: string, value: unknown) {
   const drops: string[] = [];
   const onDrop = (_topic: string, count: number, why: string): void => void drops.push(`${count}: ${why}`);
-  return { ...new HistoryIntake({ tenant: undefined, onDrop }).take({ topic, value, timeMs: 77 }), drops };
+  return { ...new HistoryIntake({ tenant: undefined, onDrop }).eventToRows({ topic, value, timeMs: 77 }), drops };
 }
 
 describe('a heavy value for a history', () => {

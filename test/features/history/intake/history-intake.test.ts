@@ -19,7 +19,7 @@ const report = '/device/a/1/message/property/report';
 function take(topic: string, value: unknown, options: Partial<IntakeOptions> = {}): EventRows & { dropped: number } {
   let dropped = 0;
   const intake = new HistoryIntake({ tenant: undefined, onDrop: (_topic, count) => (dropped += count), ...options });
-  return { ...intake.take({ topic, value, timeMs: 77 }), dropped };
+  return { ...intake.eventToRows({ topic, value, timeMs: 77 }), dropped };
 }
 
 describe('points that were written at an edge', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { HistoryIntake } from '../../../../src/features/history/intake/history-intake.js';
-import { OwnTimes } from '../../../../src/features/history/intake/own-times.js';
+import { TimestampAssigner } from '../../../../src/features/history/intake/own-times.js';
 import { LoneHistory } from '../embedded/lone-history.js';
 
 const derived = '/history/a/1';
@@ -9,9 +9,9 @@ const derived = '/history/a/1';
 function openIntake(): { take(topic: string, value: object, recordId?: string): number | undefined; drops: string[] } {
   const drops: string[] = [];
   const intake = new HistoryIntake({ tenant: undefined, onDrop: (_topic, _count, why) => drops.push(why) });
-  const times = new OwnTimes();
+  const times = new TimestampAssigner();
   const take = (topic: string, value: object, recordId?: string): number | undefined => {
-    const { points, entries } = intake.take({ topic, value, timeMs: 100, ...(recordId && { recordId }) }, times);
+    const { points, entries } = intake.eventToRows({ topic, value, timeMs: 100, ...(recordId && { recordId }) }, times);
     return (points[0] ?? entries[0])?.timeMs;
   };
   return { take, drops };
@@ -53,12 +53,12 @@ describe('events without a timestamp in the same millisecond', () => {
   it('get the same timestamps from a reader that takes over at any position', () => {
     const record = fc.record({ series: fc.subarray(['x', 'y', 'z']), pauseMs: fc.constantFrom(0, 0, 0, 1, 5) });
     const property = fc.property(fc.array(record, { maxLength: 40 }), (records) => {
-      const steady = new OwnTimes();
-      let [restarted, nowMs] = [new OwnTimes(), 0];
+      const steady = new TimestampAssigner();
+      let [restarted, nowMs] = [new TimestampAssigner(), 0];
       for (const { series, pauseMs } of records) {
         nowMs += pauseMs;
-        restarted = new OwnTimes(restarted.save());
-        assert.deepEqual(restarted.take(series, nowMs), steady.take(series, nowMs));
+        restarted = new TimestampAssigner(restarted.save());
+        assert.deepEqual(restarted.assign(series, nowMs), steady.assign(series, nowMs));
       }
     });
     fc.assert(property, { seed: 1 });

@@ -369,7 +369,7 @@ describe('history requests', () => {
   it('do not fall back to another history while that of the product cannot start', async () => {
     const { histories, answers } = await open(['all']);
     let isWanted = true;
-    const options = { isWanted: () => isWanted, runStore: () => Promise.reject(new Error('no disk')) };
+    const options = { documentExists: () => isWanted, runStore: () => Promise.reject(new Error('no disk')) };
     await assert.rejects(histories.run(define('pumps', ['pump']), options), /no disk/);
     await assert.rejects(answers.query({ product: 'pump' }, cancel), { code: 'unavailable' });
     isWanted = false;

@@ -21,7 +21,11 @@ describe('assignRuns', () => {
       const record = { ...createRun(key, undefined), attempt: order < 1000 ? 2 : order % 2 };
       queue.set(toHead(record, { key, version: 1, order, claim: undefined, size: 1, body: 1 }));
     }
-    const assigned = assignRuns(queue, [['a', 4]], String, { countMax: 4, takeoversMax: 5, trying: new Set() });
+    const assigned = assignRuns(queue, [['a', 4]], String, {
+      countMax: 4,
+      takeoversMax: 5,
+      isolatedWorkers: new Set(),
+    });
     assert.deepEqual([assigned.get('a')?.map(({ order }) => order), queue.reads], [[0, 1000, 1001, 1002], 12]);
   });
 });

@@ -7,7 +7,7 @@ import {
   createHead,
   type RolloutSettings,
 } from '../../../../src/features/rollouts/machine/rollout-head.js';
-import { quietMs, RolloutMachine } from '../../../../src/features/rollouts/machine/rollout-machine.js';
+import { resendAfterSilenceMs, RolloutMachine } from '../../../../src/features/rollouts/machine/rollout-machine.js';
 
 const settings: RolloutSettings = {
   name: 'two',
@@ -79,7 +79,7 @@ class Bench {
   }
 
   #create(head: RolloutMachine['head']): RolloutMachine {
-    const others = { findNewer: () => undefined, isBusy: () => false, countEarlier: () => 0 };
+    const others = { findNewer: () => undefined, hasOpenOrder: () => false, countEarlierOpenOrders: () => 0 };
     const machine = new RolloutMachine(head, { nowMs: () => this.nowMs, offsetMs: () => 3_600_000, ...others });
     machine.onFile('abc');
     return machine;
@@ -164,7 +164,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
     bench.pass(600_000);
     assert.equal(bench.row.state, 'ordered');
     bench.facts = {};
-    bench.pass(quietMs);
+    bench.pass(resendAfterSilenceMs);
     assert.equal(bench.row.reason, 'it was still ordered at its deadline');
     bench.facts = { hasVersion: true };
     bench.machine.onPresence(bench.row, true);
@@ -175,12 +175,12 @@ describe('features/rollouts/machine/rollout-machine', () => {
   it('resends an unconfirmed order twice, but only after all nodes have reported no progress', () => {
     const bench = new Bench(1);
     bench.outcome = { kind: 'unknown' };
-    assert.deepEqual([bench.pass().length, bench.pass(quietMs - 1).length], [1, 0]);
+    assert.deepEqual([bench.pass().length, bench.pass(resendAfterSilenceMs - 1).length], [1, 0]);
     bench.facts = { isPartial: true };
-    assert.equal(bench.pass(quietMs).length, 0);
+    assert.equal(bench.pass(resendAfterSilenceMs).length, 0);
     bench.facts = {};
     assert.deepEqual(
-      [1, 2, 3].map(() => bench.pass(quietMs).length),
+      [1, 2, 3].map(() => bench.pass(resendAfterSilenceMs).length),
       [1, 1, 0],
     );
   });
@@ -195,7 +195,7 @@ describe('features/rollouts/machine/rollout-machine', () => {
       bench.pass();
       bench.takeOver();
       bench.facts = { progress: [{ state: 'downloading', orderId, atMs: 0 }] };
-      assert.deepEqual([bench.pass().length, bench.pass(quietMs).length], [0, repeats]);
+      assert.deepEqual([bench.pass().length, bench.pass(resendAfterSilenceMs).length], [0, repeats]);
     });
   }
 
@@ -207,12 +207,12 @@ describe('features/rollouts/machine/rollout-machine', () => {
       bench.facts = { isOnline: false };
       bench.pass(500_000);
       [bench.facts, bench.outcome] = [{}, { kind: 'taken' }];
-      if (way === 'is sent') assert.deepEqual(bench.pass(quietMs), [bench.row]);
+      if (way === 'is sent') assert.deepEqual(bench.pass(resendAfterSilenceMs), [bench.row]);
       else bench.machine.onPull(bench.row);
       bench.machine.onProgress(bench.row, { state: 'downloading' });
       bench.takeOver();
       assert.deepEqual([bench.pass(599_000).length, bench.row.state], [0, 'downloading']);
-      assert.equal(bench.pass(quietMs).length, 1);
+      assert.equal(bench.pass(resendAfterSilenceMs).length, 1);
     });
   }
 
@@ -224,14 +224,14 @@ describe('features/rollouts/machine/rollout-machine', () => {
     bench.nowMs += 10_000;
     bench.takeOver();
     bench.machine.onPull(bench.row);
-    assert.deepEqual([bench.pass(quietMs).length, bench.row.state], [0, 'downloading']);
+    assert.deepEqual([bench.pass(resendAfterSilenceMs).length, bench.row.state], [0, 'downloading']);
   });
 
   it('does not let a device extend its deadline forever by polling', () => {
     const bench = new Bench(1);
     bench.outcome = { kind: 'unknown' };
     for (let ask = 0; ask < 100; ask += 1) {
-      bench.pass(quietMs / 2);
+      bench.pass(resendAfterSilenceMs / 2);
       bench.machine.onPull(bench.row);
     }
     assert.equal(bench.row.state, 'failed');

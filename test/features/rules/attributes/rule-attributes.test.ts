@@ -37,7 +37,7 @@ async function startLocal(text: string, bytesMax = Infinity) {
   let cache: DeviceCache | undefined;
   const rule: LocalRule = await LocalRule.start('name: r\nfrom: /none\nto: /out/x', {
     host: {
-      openFacts: () => {
+      openAttributes: () => {
         cache = new DeviceCache({
           clock: rule.simulator,
           logger: silentLogger,
@@ -244,7 +244,10 @@ describe('a rule that reads device attributes in a cluster', () => {
     const { cluster, got, put, fill } = await start(text);
     await fill();
     const directories = await Promise.all(names.map((name) => loadDevices(cluster.node(name))));
-    const reads = directories.flatMap((one) => [mock.method(one, 'getWithDoubts'), mock.method(one, 'readOrdered')]);
+    const reads = directories.flatMap((one) => [
+      mock.method(one, 'getWithUncertainty'),
+      mock.method(one, 'readOrdered'),
+    ]);
     const send = async (n: number): Promise<unknown> => {
       const { bus } = cluster.node(names[n % 3] ?? '');
       bus.publish(topicOf('d1'), { properties: { n } });
@@ -384,8 +387,10 @@ describe('a rule that reads device attributes in a cluster', () => {
     await put(id, { settings: { limit: 70 } });
     await cluster.pass(2000);
     const directory = await loadDevices(cluster.node('b'));
-    const read = directory.getWithDoubts.bind(directory);
-    mock.method(directory, 'getWithDoubts', (name: string) => sleep(cluster.simulator, 2000).then(() => read(name)));
+    const read = directory.getWithUncertainty.bind(directory);
+    mock.method(directory, 'getWithUncertainty', (name: string) =>
+      sleep(cluster.simulator, 2000).then(() => read(name)),
+    );
     cluster.node('a').bus.publish(topicOf(id), { n: 95 });
     await cluster.pass(500);
     await sendCool();

@@ -217,11 +217,11 @@ with:\n  row:\n    table: !file limits.csv\n    key: device\nalarm: { raise: val
     await past.write('p/a', values, 7 * minuteMs);
     await past.write('p/b', values, 100 * minuteMs);
     const read = async (bytesMax: number): Promise<number[]> => {
-      const selection = { patterns: parsePattern(topicOf('*')), needsFacts: false, cancel: new CancelSource() };
+      const selection = { patterns: parsePattern(topicOf('*')), needsAttributes: false, cancel: new CancelSource() };
       const reader = new PastEvents(past.plant.node('a'), {
         ...selection,
         bytesMax,
-        note: (text) => assert.fail(text),
+        addNote: (text) => assert.fail(text),
       });
       const timesMs: number[] = [];
       for await (const { events } of reader.read(past.startMs, past.nowMs)) {

@@ -76,7 +76,7 @@ export class ReceiverSite {
   }
 
   findConcerns(wanted: Concern['kind']): readonly Concern['subject'][] {
-    const all = this.plant.running.flatMap((name) => healthOf(this.plant.node(name)).examine());
+    const all = this.plant.running.flatMap((name) => healthOf(this.plant.node(name)).listAllWarnings());
     return all.filter(({ kind }) => kind === wanted).map(({ subject }) => subject);
   }
 

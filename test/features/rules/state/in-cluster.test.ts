@@ -112,7 +112,7 @@ describe('stateful rules in a cluster', () => {
       await countsAt('a'),
       apart.map((count) => (count === 1 ? 2 : 3)),
     );
-    const concerns = names.flatMap((name) => healthOf(cluster.node(name)).list());
+    const concerns = names.flatMap((name) => healthOf(cluster.node(name)).listRaisedWarnings());
     assert.ok(concerns.some(({ kind, subject }) => kind === 'lost' && subject === 'keys of rule/r'));
   });
 

@@ -89,9 +89,9 @@ describe('a rule with large values', () => {
 
   it('raises a warning with the fix at keysMax', async () => {
     const concerns = new NodeHealth({ wallMs: () => 0 });
-    const rule = await LocalRule.start(alarm, { host: { concerns }, keysMax: 48 });
+    const rule = await LocalRule.start(alarm, { host: { health: concerns }, keysMax: 48 });
     await fill(rule, { hot: true });
-    const [{ kind, subject, message, remedy } = assert.fail('no concern')] = concerns.list();
+    const [{ kind, subject, message, remedy } = assert.fail('no concern')] = concerns.listRaisedWarnings();
     assert.match(`${kind}: ${subject}: ${message} ${remedy}`, /^lost: rule r: .*Events: 2\..*raise keysMax/);
     assert.match(rule.warnings.join(), /48 keys/);
   });
@@ -166,7 +166,7 @@ describe('a rule with large values', () => {
     cluster.node('a').bus.publish('/in/new', { hot: true, note });
     await cluster.pass(1000);
     const concern = healthOf(cluster.node(rules.ownerOf('new') ?? ''))
-      .list()
+      .listRaisedWarnings()
       .find(({ subject }) => subject === 'rule r');
     assert.match(concern?.remedy ?? '', /max-old-space-size/);
   });

@@ -49,7 +49,7 @@ describe('a rule that starts', () => {
     for (let count = 0; count < 3; count += 1) device.publish('report', { t: 95 });
     const listConcerns = (): string[] =>
       cluster.running
-        .flatMap((name) => healthOf(cluster.node(name)).examine())
+        .flatMap((name) => healthOf(cluster.node(name)).listAllWarnings())
         .flatMap(({ kind, subject, message }) => (subject.includes('rule r') ? `${kind}: ${message}` : []));
     assert.deepEqual(await alarmsAfter(cluster, 2000), []);
     assert.match(listConcerns().join('\n'), /^at-risk: .* of p\/a,[^\n]*$/);
@@ -67,7 +67,7 @@ describe('a rule that starts', () => {
           const parts = [{ value: { t: 95 }, headers: {} }];
           yield { topic: '/device/p/a/message/property/report', read: async () => ({ whole: undefined, parts }) };
         },
-        concerns: {
+        health: {
           addCheck: () => () => undefined,
           raise: ({ subject }) => {
             open.add(subject);

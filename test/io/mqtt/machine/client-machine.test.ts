@@ -30,7 +30,7 @@ function open() {
   const machine = new ClientMachine<number>(
     0,
     login,
-    { answerMs: 1000, inFlightMax: 10, packetBytesMax: 100 },
+    { responseTimeoutMs: 1000, inFlightMax: 10, packetBytesMax: 100 },
     {
       connected: note('connected'),
       message: note('message'),
@@ -66,7 +66,7 @@ describe('the MQTT client', () => {
         qos: 1,
         retain: true,
         properties: { contentType: 'ö'.repeat(99) },
-        mark: ['id', 'ä'],
+        extraUserProperty: ['id', 'ä'],
       },
       1,
     );

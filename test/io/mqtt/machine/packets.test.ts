@@ -104,7 +104,10 @@ describe('MQTT packets', () => {
         const message = new Message({ topic, payload, qos, retain: false, properties: { contentType } });
         const packetId = qos === 0 ? 0 : 77;
         const shared = { qos, packetId, dup: false, retain: true, omitTopic: false };
-        const bytes = writePublish(level, message, { ...shared, own: level === 5 ? { messageExpiry } : undefined });
+        const bytes = writePublish(level, message, {
+          ...shared,
+          subscriberProperties: level === 5 ? { messageExpiry } : undefined,
+        });
         const theirs = parsed(bytes, level);
         assert.ok(theirs.cmd === 'publish');
         assert.deepEqual([theirs.topic, theirs.qos, theirs.retain], [topic, qos, true]);
@@ -115,7 +118,7 @@ describe('MQTT packets', () => {
         assert.deepEqual(ours.properties, level === 5 ? { contentType, messageExpiry } : {});
         // A template for many subscribers gives the same bytes.
         message.templates = [];
-        const plain = { ...shared, own: undefined };
+        const plain = { ...shared, subscriberProperties: undefined };
         const first = writePublish(level, message, { ...plain, packetId: qos === 0 ? 0 : 5 });
         const second = writePublish(level, message, plain);
         message.templates = undefined;

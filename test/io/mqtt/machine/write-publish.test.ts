@@ -5,7 +5,14 @@ import { splitPublish, writePublish } from '../../../../src/io/mqtt/machine/writ
 import { fuzzRuns } from '../../../fuzz-runs.js';
 
 const long = new Uint8Array(20_000).map((_, at) => at);
-const plain = { qos: 1, packetId: 7, dup: false, retain: false, own: undefined, omitTopic: false } as const;
+const plain = {
+  qos: 1,
+  packetId: 7,
+  dup: false,
+  retain: false,
+  subscriberProperties: undefined,
+  omitTopic: false,
+} as const;
 
 function toMessage(topic: string, payload = long, contentType = 'a'): Message {
   return new Message({ topic, payload, qos: 2, retain: false, properties: { contentType } });
@@ -24,7 +31,7 @@ describe('a long message for several subscribers', () => {
       packetId: fc.integer({ min: 1, max: 65_535 }),
       dup: fc.boolean(),
       retain: fc.boolean(),
-      own: fc.constantFrom(undefined, { subscriptionIds: [3] }),
+      subscriberProperties: fc.constantFrom(undefined, { subscriptionIds: [3] }),
       omitTopic: fc.boolean(),
     });
     const property = fc.property(fc.array(subscriber), (subscribers) => {

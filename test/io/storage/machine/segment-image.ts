@@ -41,7 +41,7 @@ export function makeSegment(first: number, batches: readonly BatchPlan[]): Segme
     }
     batch.first = next;
     next += batch.count;
-    parts.push(batch.seal({ life, seed: segment.seed, synced: batch.first }, crc32).slice());
+    parts.push(batch.seal({ generation: life, seed: segment.seed, synced: batch.first }, crc32).slice());
     offsets.push((offsets.at(-1) ?? 0) + (parts.at(-1)?.length ?? 0));
   }
   return { bytes: joined(parts), offsets, records };
@@ -63,7 +63,7 @@ export interface Reading {
 export function readSegment(bytes: Uint8Array, first: number, windowBytes = 0x10_0000): Reading | undefined {
   const head = readSegmentHeader(bytes.subarray(0, 128), crc32);
   if (head.kind !== 'good') return undefined;
-  const walk = new SegmentWalk({ seed: head.seed, at: 128, first, life: 0, limit: Infinity }, crc32);
+  const walk = new SegmentWalk({ seed: head.seed, at: 128, first, minGeneration: 0, limit: Infinity }, crc32);
   const cursor = new RecordCursor();
   const records: string[] = [];
   const gaps: [number, number][] = [];

@@ -124,7 +124,7 @@ export class PlacementNet {
     const ownership = owner?.role.context.slots[slot]?.ownership;
     if (owners.length !== 1 || owner === undefined || ownership === undefined) return false;
     const isFirst = owner.role.context.ranking.orderOf(slot)[0]?.name === owner.name;
-    if (!isFirst || ownership.waiting.length > 0 || this.serving(slot).length !== 1) return false;
+    if (!isFirst || ownership.pendingConfirmations.length > 0 || this.serving(slot).length !== 1) return false;
     const live = [...ownership.followers.values()].filter(({ phase }) => phase === 'live').length;
     if (live !== wantedCopies - 1 || live !== ownership.followers.size) return false;
     const states = Array.from(this.nodes.values(), ({ role }) => role.context.slots[slot]);

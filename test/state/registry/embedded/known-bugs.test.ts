@@ -38,14 +38,14 @@ describe('registry/embedded: known bugs', function knownBugs() {
       await lab.settle(Promise.allSettled([client.put('/full', 'value')]));
       await lab.simulator.runAsync(20_000);
       await assert.rejects(lab.settle(client.put('/full', 'value')), /does not vote, because its disk is full/);
-      assert.equal(lab.concerns.list().length, voters);
+      assert.equal(lab.concerns.listRaisedWarnings().length, voters);
       assert.equal(lab.errors.length, voters);
       setDisks(2 ** 40);
       await lab.until(() => lab.isSettled);
       await lab.simulator.runAsync(1000);
       await lab.settle(client.put('/room', 'value'));
       assert.equal(await lab.settle(client.get('/k/2')).then((entry) => entry?.path), '/k/2');
-      assert.deepEqual(lab.concerns.list(), []);
+      assert.deepEqual(lab.concerns.listRaisedWarnings(), []);
     });
   }
 
@@ -71,13 +71,13 @@ describe('registry/embedded: known bugs', function knownBugs() {
       setDisks(100);
       await lab.settle(Promise.allSettled([client.put('/failed', 'value')]));
       await lab.simulator.runAsync(20_000);
-      assert.equal(lab.concerns.list().length, voters);
+      assert.equal(lab.concerns.listRaisedWarnings().length, voters);
       setDisks(0);
       await lab.until(() => lab.isSettled, 10_000);
       await lab.simulator.runAsync(1000);
       await lab.settle(client.put('/works', 'value'));
       assert.equal((await lab.settle(client.get('/k/2')))?.value, 'value');
-      assert.deepEqual(lab.concerns.list(), []);
+      assert.deepEqual(lab.concerns.listRaisedWarnings(), []);
     });
   }
 

@@ -170,7 +170,7 @@ describe('a consumer', () => {
     await cluster.settle(orders.append('bad'));
     const concerns = healthOf(cluster.node('a'));
     const isRaised = () =>
-      concerns.list().some(({ subject }) => subject.startsWith('dead letters of consumer billing'));
+      concerns.listRaisedWarnings().some(({ subject }) => subject.startsWith('dead letters of consumer billing'));
     await cluster.until(isRaised);
     await cluster.settle(cluster.start('b', data));
     await cluster.until(() => !isRaised());

@@ -8,7 +8,7 @@ import {
 
 describe('the stored state of a consumer', () => {
   const open = [{ sequence: 5, attempt: 2 }];
-  const note = { sequence: 5, attempt: 2, crashes: 1, restMs: 3000 };
+  const note = { sequence: 5, attempt: 2, crashes: 1, remainingDelayMs: 3000 };
   const bytes = notesToBytes([note], 10_000);
 
   it('has the encoding that earlier releases read and write', () => {
@@ -18,7 +18,7 @@ describe('the stored state of a consumer', () => {
   });
 
   it('shortens a backoff by the elapsed time, and never lengthens it', () => {
-    const rests = [0, 11_000, 99_000].map((wallMs) => bytesToNotes(bytes, open, wallMs)[0]?.restMs);
+    const rests = [0, 11_000, 99_000].map((wallMs) => bytesToNotes(bytes, open, wallMs)[0]?.remainingDelayMs);
     assert.deepEqual(rests, [3000, 2000, 0]);
   });
 

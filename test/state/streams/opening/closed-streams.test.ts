@@ -28,13 +28,13 @@ describe('a stream that is changed while its disk fails', () => {
         await cluster.pass(afterMs);
         Object.assign(cluster.disk('a').faults, fault);
         await cluster.pass(5000);
-        const during = healthOf(node).list();
+        const during = healthOf(node).listRaisedWarnings();
         Object.assign(cluster.disk('a').faults, healed);
         await cluster.pass(15_000);
         assert.equal((await cluster.settle(changed))[0].status, 'rejected');
         assert.ok((await cluster.settle(stream.append('after'))).sequence > sequence);
         await cluster.settle(node.streams.update('s', change));
-        assert.deepEqual(healthOf(node).list(), []);
+        assert.deepEqual(healthOf(node).listRaisedWarnings(), []);
         if (afterMs === 0) assert.match(JSON.stringify(during), /cannot be opened/);
       });
     }
@@ -65,7 +65,7 @@ describe('a stream that is removed', () => {
         await cluster.settle(cluster.start('a', { data: 'data' }));
       }
       await cluster.pass(15_000);
-      assert.deepEqual([hasFiles(), healthOf(cluster.node('a')).list()], [false, []]);
+      assert.deepEqual([hasFiles(), healthOf(cluster.node('a')).listRaisedWarnings()], [false, []]);
       assert.equal(await cluster.settle(append()), 1);
     });
   }

@@ -10,12 +10,12 @@ import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 describe('testing/scenarios/broker/sessions-checker', () => {
   const sent: SentMessage[] = [
-    { payload: 'a', qos: 2, line: 'one', isPromised: true },
-    { payload: 'b', qos: 2, line: 'one', isPromised: true },
-    { payload: 'c', qos: 1, line: 'two', isPromised: false },
+    { payload: 'a', qos: 2, orderingKey: 'one', mustArrive: true },
+    { payload: 'b', qos: 2, orderingKey: 'one', mustArrive: true },
+    { payload: 'c', qos: 1, orderingKey: 'two', mustArrive: false },
   ];
   const judge = (...got: string[]): string[] =>
-    findDeliveryViolations('r', sent, got, { isOnce: true, isOrdered: true });
+    findDeliveryViolations('r', sent, got, { isExactlyOnce: true, isOrdered: true });
   itAccepts('the promised messages', () => judge('a', 'b'));
   itAccepts('a repetition at QoS 1, and any order between two lines', () => judge('c', 'a', 'b', 'c'));
   const judgeWills = (...got: string[]): string[] => findWillViolations(got, new Set([1, 3]));
@@ -42,12 +42,14 @@ describe('testing/scenarios/broker/sessions-checker', () => {
   const roamer = { clientId: 'r', newSessionCount: 1 };
   const end = (given: Partial<ClientsAtEnd>): string[] =>
     findClientViolations(
-      { twins: [here, gone], roamers: [roamer], devices: [here, gone], wills: ['b'], ...given },
+      { sameIdClients: [here, gone], persistentClients: [roamer], devices: [here, gone], wills: ['b'], ...given },
       true,
     );
   itAccepts('one connection for an id, one session, and one will', () => end({}));
-  itRefuses('two connections with one id', /one id/, () => end({ twins: [here, here] }));
-  itRefuses('a second session', /lost its session/, () => end({ roamers: [{ ...roamer, newSessionCount: 2 }] }));
+  itRefuses('two connections with one id', /one id/, () => end({ sameIdClients: [here, here] }));
+  itRefuses('a second session', /lost its session/, () =>
+    end({ persistentClients: [{ ...roamer, newSessionCount: 2 }] }),
+  );
   itRefuses('a missing will', /came 0 times/, () => end({ wills: [] }));
   itRefuses('a will that comes twice', /came 2 times/, () => end({ wills: ['b', 'b'] }));
   itRefuses('the will of a connected client', /a is connected/, () => end({ wills: ['a', 'b'] }));

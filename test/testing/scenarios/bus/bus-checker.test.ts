@@ -52,11 +52,11 @@ describe('testing/bus-checker', () => {
     const late = subscribe(checker, 'b@1', ['c@1']);
     publish(checker, 1);
     checker.checkLosses();
-    assert.deepEqual(checker.faults, []);
+    assert.deepEqual(checker.violations, []);
     late.markKnown([home]);
     publish(checker, 2);
     checker.checkLosses();
-    assert.deepEqual(checker.faults, ['b@1/0 lacks 1 events of a@1, told of 0']);
+    assert.deepEqual(checker.violations, ['b@1/0 lacks 1 events of a@1, told of 0']);
   });
 
   it('lets an open-ended gap excuse only the losses between the events around it', () => {
@@ -64,10 +64,10 @@ describe('testing/bus-checker', () => {
     const subscription = subscribe(checker, 'b@1', [home]);
     for (let number = 1; number <= 6; number += 1) publish(checker, number);
     for (const number of [1, 3]) take(subscription, number);
-    subscription.gap({ node: 'a', epoch: 1, from: 4, to: undefined });
+    subscription.onGap({ node: 'a', epoch: 1, from: 4, to: undefined });
     take(subscription, 5);
     checker.checkLosses();
-    assert.deepEqual(checker.faults, ['b@1/0 lacks 2 events of a@1, told of 0']);
+    assert.deepEqual(checker.violations, ['b@1/0 lacks 2 events of a@1, told of 0']);
   });
 
   it('does not treat already queued events as the end of a gap', () => {
@@ -75,10 +75,10 @@ describe('testing/bus-checker', () => {
     const subscription = subscribe(checker, 'b@1', [home]);
     for (let number = 1; number <= 4; number += 1) publish(checker, number);
     subscription.received = () => 2;
-    subscription.gap({ node: 'a', epoch: 1, from: 3, to: undefined });
+    subscription.onGap({ node: 'a', epoch: 1, from: 3, to: undefined });
     for (const number of [1, 2]) take(subscription, number);
     checker.checkLosses();
-    assert.deepEqual(checker.faults, []);
+    assert.deepEqual(checker.violations, []);
   });
 
   it('accepts a drop of a subscription as explanation for one event of any publisher', () => {
@@ -87,10 +87,10 @@ describe('testing/bus-checker', () => {
     subscription.dropped = () => 1;
     publish(checker, 1);
     checker.checkLosses();
-    assert.deepEqual(checker.faults, []);
+    assert.deepEqual(checker.violations, []);
     publish(checker, 1, { life: 'c@1' });
     checker.checkLosses();
-    assert.deepEqual(checker.faults, ['b@1/0 lacks 1 events of c@1, told of 0']);
+    assert.deepEqual(checker.violations, ['b@1/0 lacks 1 events of c@1, told of 0']);
   });
 
   it('accepts as many lost deliveries as the receipt reported', () => {
@@ -98,10 +98,10 @@ describe('testing/bus-checker', () => {
     for (const life of ['b@1', 'b@1', 'd@1']) subscribe(checker, life, [home]);
     publish(checker, 1, { dropped: 2 });
     checker.checkLosses();
-    assert.deepEqual(checker.faults, []);
+    assert.deepEqual(checker.violations, []);
     publish(checker, 2, { dropped: 1 });
     checker.checkLosses();
-    assert.deepEqual(checker.faults, ['a@1#2 is at none of b@1/0 b@1/1 d@1/2, and its receipt told of 1 copies']);
+    assert.deepEqual(checker.violations, ['a@1#2 is at none of b@1/0 b@1/1 d@1/2, and its receipt told of 1 copies']);
   });
 });
 
@@ -112,7 +112,7 @@ function judge(play: (subscription: CheckedSubscription, checker: BusChecker) =>
   for (const number of [1, 2]) publish(checker, number);
   play(subscription, checker);
   checker.checkLosses();
-  return checker.faults;
+  return checker.violations;
 }
 
 function subscribe(checker: BusChecker, life: string, knownTo: readonly string[]): CheckedSubscription {

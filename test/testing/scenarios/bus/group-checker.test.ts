@@ -8,7 +8,7 @@ describe('testing/scenarios/bus/group-checker', () => {
   );
   itRefuses('an event that two members got', /at b@1 and c@1/, () =>
     judge(['a@1'], (group) => {
-      for (const life of ['b@1', 'c@1']) group.recordDelivery(member({ life }), event('a@1'));
+      for (const life of ['b@1', 'c@1']) group.recordDelivery(member({ generation: life }), event('a@1'));
     }),
   );
   itRefuses('an event that nobody published', /never published/, () =>
@@ -17,7 +17,7 @@ describe('testing/scenarios/bus/group-checker', () => {
   itRefuses('a loss without a report', /lacks 1 events of a@1 at b@1/, () => judge(['a@1'], () => undefined));
   itAccepts('a loss that the publisher reported', () => judge(['a@1'], () => undefined, 'b@1'));
   itRefuses('a loss with a report about another node', /lacks 1/, () => judge(['a@1'], () => undefined, 'c@1'));
-  itAccepts('a loss in a gap', () => judge(['a@1'], (group) => group.add(member({ gapOf: () => 1 }))));
+  itAccepts('a loss in a gap', () => judge(['a@1'], (group) => group.add(member({ countLostInGaps: () => 1 }))));
   itAccepts('a loss that the member reported', () =>
     judge(['a@1'], (group) => group.add(member({ dropped: () => 1 }))),
   );
@@ -64,7 +64,7 @@ describe('testing/scenarios/bus/group-checker', () => {
     judge([], (group) => {
       kill(group, 'b@1', 1);
       group.willPublish({ life: 'a@1', number: 0 });
-      group.promised({ life: 'a@1', number: 0 }, 'b@1');
+      group.recordSentTo({ life: 'a@1', number: 0 }, 'b@1');
     }),
   );
 });
@@ -79,21 +79,21 @@ function judge(
   const group = new GroupChecker('g', () => clock.nowMs);
   for (const [number, life] of publishers.entries()) {
     group.willPublish({ life, number });
-    group.promised({ life, number }, 'b@1');
+    group.recordSentTo({ life, number }, 'b@1');
   }
   play(group, clock);
   group.checkLosses((_from, to) => (to === toldAbout ? 1 : 0));
-  return group.faults;
+  return group.violations;
 }
 
 function member(given: Partial<CheckedMember> = {}): CheckedMember {
-  return { life: 'b@1', dropped: () => 0, gapOf: () => 0, ...given };
+  return { generation: 'b@1', dropped: () => 0, countLostInGaps: () => 0, ...given };
 }
 
 function kill(group: GroupChecker, life: string, queued: number): void {
-  const killed = member({ life });
+  const killed = member({ generation: life });
   group.add(killed);
-  group.died(killed, queued);
+  group.memberDied(killed, queued);
 }
 
 function event(life: string, number = 0): BusEvent {

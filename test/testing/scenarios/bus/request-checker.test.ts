@@ -27,5 +27,5 @@ describe('testing/scenarios/bus/request-checker', () => {
 function judge(play: (checker: RequestChecker) => void): readonly string[] {
   const checker = new RequestChecker();
   play(checker);
-  return checker.faults;
+  return checker.violations;
 }

@@ -100,5 +100,5 @@ function judge({ told = [], listed, own = {} }: History): readonly string[] {
     for (const listener of listeners) listener({ kind, member: { ...b, incarnation } });
   }
   checker.poll(Object.assign(watched, own), (look) => look());
-  return checker.faults;
+  return checker.violations;
 }

@@ -12,7 +12,7 @@ describe('testing/scenarios/placement/placement-checker', () => {
   );
   itAccepts('two owners and old state during a partition', () =>
     judge((checker) => {
-      checker.isSplit = true;
+      checker.allowsMultipleOwners = true;
       checker.served(0, ['a', 'b']);
       checker.begin('k')([]);
     }),
@@ -71,5 +71,5 @@ function judge(play: (checker: PlacementChecker) => void): readonly string[] {
   const checker = new PlacementChecker(() => 0);
   checker.begin('k')([1]);
   play(checker);
-  return checker.faults;
+  return checker.violations;
 }

@@ -31,12 +31,12 @@ describe('the placement scenario', function scenario() {
     checker.begin('k')([1]);
     early([]);
     checker.fenced(0, 'a', 2);
-    assert.equal(checker.faults.length, 0);
+    assert.equal(checker.violations.length, 0);
     checker.begin('k')([]);
     checker.beginDeletion('k')();
     checker.begin('k')([1]);
     checker.served(0, ['a', 'b']);
     checker.fenced(0, 'b', 2);
-    assert.match(checker.faults.join(), /lacks 1.*is back.*a and b.*token 2/);
+    assert.match(checker.violations.join(), /lacks 1.*is back.*a and b.*token 2/);
   });
 });

@@ -4,18 +4,18 @@ import { itAccepts, itRefuses } from '../../checker-cases.js';
 describe('testing/scenarios/registry/registry-checker', () => {
   itAccepts('a read of the last write, and locks that follow each other', () =>
     judge((checker) => {
-      checker.called('/k', { start: 5, end: 6, call: { type: 'read', value: 'b' } });
+      checker.recordCall('/k', { start: 5, end: 6, call: { type: 'read', value: 'b' } });
       const lock = { token: 1, isHeld: true };
-      checker.locked(lock);
-      checker.guarded(1, 3);
+      checker.recordLockAcquired(lock);
+      checker.recordAcceptedWrite(1, 3);
       lock.isHeld = false;
-      checker.fenced(lock);
-      checker.locked({ token: 2, isHeld: true });
-      checker.guarded(2, 4);
+      checker.recordRefusedWrite(lock);
+      checker.recordLockAcquired({ token: 2, isHeld: true });
+      checker.recordAcceptedWrite(2, 4);
     }),
   );
   itRefuses('a stale read', /is illegal/, () =>
-    judge((checker) => checker.called('/k', { start: 5, end: 6, call: { type: 'read', value: 'a' } })),
+    judge((checker) => checker.recordCall('/k', { start: 5, end: 6, call: { type: 'read', value: 'a' } })),
   );
   itRefuses('a value with two revisions', /revisions 1 and 3/, () =>
     judge((checker) => checker.recordRevision('a', 3)),
@@ -28,22 +28,22 @@ describe('testing/scenarios/registry/registry-checker', () => {
   );
   itRefuses('two holders of a lock', /both held/, () =>
     judge((checker) => {
-      for (const token of [1, 2]) checker.locked({ token, isHeld: true });
+      for (const token of [1, 2]) checker.recordLockAcquired({ token, isHeld: true });
     }),
   );
   itRefuses('a token that does not grow', /not above/, () =>
     judge((checker) => {
-      for (const token of [2, 1]) checker.locked({ token, isHeld: true });
+      for (const token of [2, 1]) checker.recordLockAcquired({ token, isHeld: true });
     }),
   );
   itRefuses('a write with a stale token', /stale token/, () =>
     judge((checker) => {
-      checker.guarded(2, 3);
-      checker.guarded(1, 4);
+      checker.recordAcceptedWrite(2, 3);
+      checker.recordAcceptedWrite(1, 4);
     }),
   );
   itRefuses('a lock that is held after its end', /isHeld is true/, () =>
-    judge((checker) => checker.fenced({ token: 1, isHeld: true })),
+    judge((checker) => checker.recordRefusedWrite({ token: 1, isHeld: true })),
   );
   itAccepts('a watch with each change', () => judge(() => undefined, [1, 2]));
   itRefuses('a watch that skips a change', /from revision 0 to 2/, () => judge(() => undefined, [2]));
@@ -54,7 +54,7 @@ describe('testing/scenarios/registry/registry-checker', () => {
 function judge(play: (checker: RegistryChecker) => void, watched: readonly number[] = []): readonly string[] {
   const checker = new RegistryChecker();
   for (const [index, value] of ['a', 'b'].entries()) {
-    checker.called('/k', { start: 2 * index + 1, end: 2 * index + 2, call: { type: 'write', value } });
+    checker.recordCall('/k', { start: 2 * index + 1, end: 2 * index + 2, call: { type: 'write', value } });
     checker.recordRevision(value, index + 1);
   }
   play(checker);

@@ -7,24 +7,26 @@ describe('testing/scenarios/rpc/call-checker', () => {
   const quiet = { open: 0, nodes: [idle, { ...idle, name: 'b' }], streams: 4, itemsWithoutCredit: 0 };
   itAccepts('calls that end in time and leave nothing', () =>
     judge((checker) => {
-      checker.ran(1);
-      checker.ran(2);
-      checker.gotItem(1, 0);
-      checker.rejected('once', new ClusterError('link-lost', 'lost'));
-      checker.settled('once', 100, 100);
+      checker.recordRun(1);
+      checker.recordRun(2);
+      checker.checkItemOrder(1, 0);
+      checker.checkErrorType('once', new ClusterError('link-lost', 'lost'));
+      checker.checkDuration('once', 100, 100);
       checker.checkLeftovers(quiet);
     }),
   );
   itRefuses('a method that runs twice', /ran 2 times/, () =>
     judge((checker) => {
-      checker.ran(1);
-      checker.ran(1);
+      checker.recordRun(1);
+      checker.recordRun(1);
     }),
   );
-  itRefuses('a missing item', /item 3 after 1/, () => judge((checker) => checker.gotItem(3, 1)));
-  itRefuses('a repeated item', /item 1 after 1/, () => judge((checker) => checker.gotItem(1, 1)));
-  itRefuses('a late end', /took 126 ms/, () => judge((checker) => checker.settled('once', 126, 100)));
-  itRefuses('an error without a code', /threw/, () => judge((checker) => checker.rejected('once', new Error('plain'))));
+  itRefuses('a missing item', /item 3 after 1/, () => judge((checker) => checker.checkItemOrder(3, 1)));
+  itRefuses('a repeated item', /item 1 after 1/, () => judge((checker) => checker.checkItemOrder(1, 1)));
+  itRefuses('a late end', /took 126 ms/, () => judge((checker) => checker.checkDuration('once', 126, 100)));
+  itRefuses('an error without a code', /threw/, () =>
+    judge((checker) => checker.checkErrorType('once', new Error('plain'))),
+  );
   itRefuses('a call that never ends', /never settled/, () =>
     judge((checker) => checker.checkLeftovers({ ...quiet, open: 1 })),
   );

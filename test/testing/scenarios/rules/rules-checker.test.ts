@@ -4,7 +4,7 @@ import type {
   Outage,
   RuleHistory,
   SentEvent,
-  TakenEvent,
+  ProcessedEvent,
 } from '../../../../src/testing/scenarios/rules/rule-history.js';
 import { yamlToRules } from '../../../../src/testing/scenarios/rules/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
@@ -22,7 +22,7 @@ const silence = `${keyed}alarm: { silent: 1500ms }`;
 
 describe('testing/scenarios/rules/rules-checker', () => {
   const [one, two, three] = [sent(1, 500), sent(2, 1500), sent(3, 2500)];
-  const all = { sent: [one, two, three], taken: [take(one), take(two), take(three)] };
+  const all = { sent: [one, two, three], processed: [take(one), take(two), take(three)] };
   const [first, second, third] = [run([1, 0], 505), run([2, 1], 1505), run([3, 2], 2505)];
   const calm = (...runs: ActionRun[]): string[] => judge(pairs, { ...all, runs });
   itAccepts('the outputs of a perfect node, also if an action is repeated', () => calm(first, second, second, third));
@@ -37,22 +37,22 @@ describe('testing/scenarios/rules/rules-checker', () => {
     calm(first, second, third, { ...run(1, 3000), key: 'other' }),
   );
   itRefuses('an event that counts twice', /counts twice/, () =>
-    judge(pairs, { ...all, taken: [...all.taken, take(three)], runs: [first, second, third] }),
+    judge(pairs, { ...all, processed: [...all.processed, take(three)], runs: [first, second, third] }),
   );
   itRefuses('an event that waits without an outage', /too late/, () =>
-    judge(pairs, { sent: [one], taken: [take(one, 900)], runs: [first] }),
+    judge(pairs, { sent: [one], processed: [take(one, 900)], runs: [first] }),
   );
   itRefuses('an event that reaches a healthy node late, and so delays a timer', /arrived too late/, () =>
     judge(silence, {
       sent: [one],
-      taken: [{ ...take(one, 750), arrivedMs: 750 }],
+      processed: [{ ...take(one, 750), arrivedMs: 750 }],
       runs: [run(alarm('raised', 1), 2500)],
     }),
   );
   itRefuses('a time of `at` that does not fire', /^all: expected/, () => judge("at: '*/2 * * * * *'", {}));
 
   describe('when a node dies', () => {
-    const gap = { ...all, taken: [take(one), take(three)] };
+    const gap = { ...all, processed: [take(one), take(three)] };
     const runs = [first, run([3, 1], 2505)];
     const outages = [outage(1000, 2000, { dead: ['a'] })];
     itAccepts('the loss of an event that was sent to it', () => judge(pairs, { ...gap, runs, outages }));
@@ -72,7 +72,7 @@ describe('testing/scenarios/rules/rules-checker', () => {
 
   describe('when events wait', () => {
     const runs = [run(alarm('raised', 1), 2000), run(alarm('cleared', 2), 3000)];
-    const waited = { sent: [one, two], taken: [take(one), take(two, 3000)], runs, endMs: 3100 };
+    const waited = { sent: [one, two], processed: [take(one), take(two, 3000)], runs, endMs: 3100 };
     const outages = [outage(1000, 3000, { slow: ['a'] })];
     itAccepts('a timer before an event that waited for a stalled node', () => judge(silence, { ...waited, outages }));
     itRefuses('a timer before an event that a healthy node has held for a stalled owner', /too much|expected/, () =>
@@ -82,12 +82,12 @@ describe('testing/scenarios/rules/rules-checker', () => {
       judge(silence, { ...waited, outages: [outage(1000, 3000, { dead: ['b'] })] }),
     );
     itRefuses('events that overtake each other on one way', /after a later one/, () =>
-      judge(pairs, { sent: [two, three], taken: [take(three), take(two, 3000)], outages }),
+      judge(pairs, { sent: [two, three], processed: [take(three), take(two, 3000)], outages }),
     );
   });
 
   describe('in a partition', () => {
-    const outages = [outage(1000, 3000, { dead: ['b'], slow: ['b'], apart: 'b' })];
+    const outages = [outage(1000, 3000, { dead: ['b'], slow: ['b'], isolatedNode: 'b' })];
     const [raised, cleared] = [run(alarm('raised', 1), 2000), run(alarm('cleared', 1), 2900)];
     const split = (...runs: ActionRun[]): string[] => judge(silence, { ...all, outages, runs, endMs: 3500 });
     itAccepts('an alarm of the half that hears nothing, which the merge clears', () => split(raised, cleared));
@@ -98,7 +98,7 @@ describe('testing/scenarios/rules/rules-checker', () => {
     itRefuses('an event of the main half that only the other half counts', /is lost|expected/, () =>
       judge(pairs, {
         ...all,
-        taken: [take(one), take(two), { ...take(three), owner: 'b' }],
+        processed: [take(one), take(two), { ...take(three), owner: 'b' }],
         outages,
         runs: [first, second, run([3, 0], 2505)],
       }),
@@ -107,7 +107,7 @@ describe('testing/scenarios/rules/rules-checker', () => {
     const blankHalf = (last: ActionRun): string[] =>
       judge(pairs, {
         sent: [one, there, later],
-        taken: [take(one), { ...take(there), owner: 'b' }, take(later)],
+        processed: [take(one), { ...take(there), owner: 'b' }, take(later)],
         outages,
         runs: [first, run([2, 0], 1505), last],
       });
@@ -128,10 +128,10 @@ describe('testing/scenarios/rules/rules-checker', () => {
     const runs = outputs.map((output) => run(output, 0));
     const idle = { pending: 0, error: undefined };
     const end = (given: Partial<RuleFinalState>): string[] =>
-      findFinalStateErrors(runs, { listed: ['y'], nodes: [idle], ...given });
+      findFinalStateErrors(runs, { listedAlarmIds: ['y'], nodes: [idle], ...given });
     itAccepts('a list of the alarms that were raised and not cleared', () => end({}));
-    itRefuses('a list without an open alarm', /messages say y/, () => end({ listed: [] }));
-    itRefuses('a list with a cleared alarm', /has the alarms x,y/, () => end({ listed: ['x', 'y'] }));
+    itRefuses('a list without an open alarm', /messages say y/, () => end({ listedAlarmIds: [] }));
+    itRefuses('a list with a cleared alarm', /has the alarms x,y/, () => end({ listedAlarmIds: ['x', 'y'] }));
     itRefuses('an output that still waits', /1 outputs wait/, () => end({ nodes: [{ ...idle, pending: 1 }] }));
     itRefuses('a failed action', /broken/, () => end({ nodes: [{ ...idle, error: 'broken' }] }));
   });
@@ -140,15 +140,23 @@ describe('testing/scenarios/rules/rules-checker', () => {
 function judge(text: string, history: Partial<RuleHistory>): string[] {
   const [rule] = yamlToRules(`name: r\n${text}\nto: /out`, new Simulator({ seed: 1 }));
   assert.ok(rule !== undefined);
-  return findRuleErrors(rule.plan, { startMs: 0, endMs: 4000, sent: [], taken: [], runs: [], outages: [], ...history });
+  return findRuleErrors(rule.plan, {
+    startMs: 0,
+    endMs: 4000,
+    sent: [],
+    processed: [],
+    runs: [],
+    outages: [],
+    ...history,
+  });
 }
 
 function sent(value: number, sentMs: number): SentEvent {
   return { key: 'k', value, sentMs, to: 'a' };
 }
 
-function take(event: SentEvent, takenMs = event.sentMs): TakenEvent {
-  return { event, owner: 'a', arrivedMs: event.sentMs, takenMs };
+function take(event: SentEvent, takenMs = event.sentMs): ProcessedEvent {
+  return { event, owner: 'a', arrivedMs: event.sentMs, processedMs: takenMs };
 }
 
 function run(output: unknown, atMs: number): ActionRun {
@@ -156,7 +164,7 @@ function run(output: unknown, atMs: number): ActionRun {
 }
 
 function outage(fromMs: number, untilMs: number, harm: Partial<Outage>): Outage {
-  return { fromMs, untilMs, dead: [], slow: [], apart: undefined, ...harm };
+  return { fromMs, untilMs, dead: [], slow: [], isolatedNode: undefined, ...harm };
 }
 
 function alarm(change: 'raised' | 'cleared', value: number): unknown {

@@ -3,7 +3,8 @@ import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 function judge(changeCount: number, openCount = 0): () => string[] {
   const changes = ['other', ...Array.from({ length: changeCount }, () => 'd')];
-  return () => findAlarmErrors([{ name: 'd', acknowledged: [false, true, true, false], openCount }], changes);
+  return () =>
+    findAlarmErrors([{ name: 'd', acknowledged: [false, true, true, false], unacknowledgedCount: openCount }], changes);
 }
 
 describe('testing/scenarios/sinks/alarms-checker', () => {

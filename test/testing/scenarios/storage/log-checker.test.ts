@@ -1,4 +1,8 @@
-import { type CheckerRules, LogChecker, type LogScan } from '../../../../src/testing/scenarios/storage/log-checker.js';
+import {
+  type RelaxedGuarantees,
+  LogChecker,
+  type LogScan,
+} from '../../../../src/testing/scenarios/storage/log-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
 describe('testing/scenarios/storage/log-checker', () => {
@@ -20,7 +24,7 @@ describe('testing/scenarios/storage/log-checker', () => {
   );
   itAccepts('the loss of a record that nobody needs', () =>
     judge((checker) => {
-      checker.unneeded(0);
+      checker.markDeletable(0);
       open(checker, [1]);
     }),
   );
@@ -55,7 +59,7 @@ describe('testing/scenarios/storage/log-checker', () => {
   );
   itRefuses('a record behind a cut', /gone/, () =>
     judge((checker) => {
-      checker.cut(1, true);
+      checker.markTruncated(1, true);
       open(checker, [0, 1]);
     }),
   );
@@ -70,14 +74,14 @@ describe('testing/scenarios/storage/log-checker', () => {
     }),
   );
   itRefuses('a record with another sequence', /record 1 was seen as 2/, () =>
-    judge((checker) => checker.saw({ number: 1, sequence: 2, life: 1 })),
+    judge((checker) => checker.checkSeenRecord({ number: 1, sequence: 2, generation: 1 })),
   );
   itRefuses('one sequence of one life for two records', /was record 2 and is 3/, () =>
     judge((checker) => {
       open(checker, [0, 1, 2]);
-      checker.cut(2, true);
+      checker.markTruncated(2, true);
       checker.appendToLog(() => 2);
-      checker.saw({ number: 3, sequence: 2, life: 1 });
+      checker.checkSeenRecord({ number: 3, sequence: 2, generation: 1 });
     }),
   );
   itAccepts('a loss on a damaged disk that the log reports', () =>
@@ -89,16 +93,16 @@ describe('testing/scenarios/storage/log-checker', () => {
 });
 
 /** Before `play`, record 0 is synced, record 1 is written at 10 ms, and record 2 is on its way. */
-function judge(play: (checker: LogChecker) => void, rules: Partial<CheckerRules> = {}): readonly string[] {
-  const checker = new LogChecker('log', { isCorrupt: false, isLying: false, keepsSafe: true, ...rules });
+function judge(play: (checker: LogChecker) => void, rules: Partial<RelaxedGuarantees> = {}): readonly string[] {
+  const checker = new LogChecker('log', { isCorrupt: false, isLying: false, syncedRecordsSurvive: true, ...rules });
   while (checker.count < 3) checker.appendToLog((number) => number);
-  checker.stored(1, 'synced', 0);
-  checker.stored(2, 'written', 10);
+  checker.markAcknowledged(1, 'synced', 0);
+  checker.markAcknowledged(2, 'written', 10);
   play(checker);
   return checker.faults;
 }
 
 function open(checker: LogChecker, numbers: readonly number[], gaps: LogScan['gaps'] = []): void {
-  const records = numbers.map((number) => ({ number, sequence: number, life: 1 }));
-  checker.opened({ first: 0, next: 3, records, gaps, lostFrom: undefined }, 'written');
+  const records = numbers.map((number) => ({ number, sequence: number, generation: 1 }));
+  checker.checkAfterOpening({ first: 0, next: 3, records, gaps, lostFrom: undefined }, 'written');
 }

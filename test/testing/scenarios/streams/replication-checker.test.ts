@@ -30,7 +30,7 @@ function judge(events: readonly StreamEvent[], keepsSequences: boolean): readonl
   const checker = new ReplicationChecker();
   checker.acknowledge(1, 0);
   for (const event of [record(1, 0), record(2, 1)]) checker.handle(event);
-  return checker.judge(events, keepsSequences);
+  return checker.findViolations(events, keepsSequences);
 }
 
 function record(value: number, sequence: number): StreamEvent {

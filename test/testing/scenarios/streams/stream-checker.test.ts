@@ -15,5 +15,5 @@ function judge(kept: readonly number[], handled: readonly number[]): readonly st
   checker.acknowledge(checker.next());
   checker.next();
   for (const value of handled) checker.handle(value);
-  return checker.judge(kept);
+  return checker.findViolations(kept);
 }

@@ -18,7 +18,7 @@ describe('the values of a model in the console', () => {
     for (const model of models) {
       const check = new ValueCheck(true);
       check.value('sample', sampleOf(model, 1_800_000_000_000), model);
-      assert.equal(check.why, undefined);
+      assert.equal(check.firstError, undefined);
     }
     assert.deepEqual(sampleReport(undefined, 0), { temperature: 21.5 });
   });

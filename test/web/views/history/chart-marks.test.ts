@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
 import { gapsToNotes } from '../../../../src/features/history/embedded/machine/gap-notes.js';
-import { alarmsToMarks, listAlarmed, putFirst, splitNotes } from '../../../../web/views/history/chart-marks.js';
+import {
+  alarmsToMarks,
+  listAlarmedProperties,
+  putFirst,
+  splitNotes,
+} from '../../../../web/views/history/chart-marks.js';
 
 describe('the marks in a chart', () => {
   it('include the gaps that the history reports in its notes', () => {
@@ -8,7 +13,11 @@ describe('the marks in a chart', () => {
       { length: 12 },
       (_, at) => ({ fromMs: at * 10, toMs: at * 10 + 5, reason: 'lost' }) as const,
     );
-    const { gaps, unlisted, others } = splitNotes(['other', ...gapsToNotes(all, { fromMs: 0, toMs: 1000 })]);
+    const {
+      gaps,
+      unlistedGapCount: unlisted,
+      others,
+    } = splitNotes(['other', ...gapsToNotes(all, { fromMs: 0, toMs: 1000 })]);
     assert.deepEqual(
       [gaps[0], gaps.length, unlisted, others],
       [{ fromMs: 20, toMs: 25, why: 'stored data was lost' }, 10, 2, ['other']],
@@ -17,7 +26,7 @@ describe('the marks in a chart', () => {
 
   it('put the property of an alarm first, and include its limit unless the chart shows sums', () => {
     const alarms = [{ rule: 'air', raisedMs: 5, readings: [{ name: 'CO2', property: 'co2', value: 9, limit: 8 }] }];
-    assert.deepEqual(putFirst([{ property: 'a' }, { property: 'co2' }], listAlarmed(alarms)), [
+    assert.deepEqual(putFirst([{ property: 'a' }, { property: 'co2' }], listAlarmedProperties(alarms)), [
       { property: 'co2' },
       { property: 'a' },
     ]);

@@ -17,7 +17,13 @@ describe('an upload from the console', () => {
       abort: () => note('abort'),
     };
     const file = new Blob([new Uint8Array(size)]);
-    await uploadFile(calls, { name: 'f', file, expected, signal: stop.signal, onProgress: () => undefined });
+    await uploadFile(calls, {
+      name: 'f',
+      file,
+      expectedSha256: expected,
+      signal: stop.signal,
+      onProgress: () => undefined,
+    });
     return made;
   }
 

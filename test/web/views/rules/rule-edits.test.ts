@@ -4,8 +4,8 @@ import { conditionToText, findCondition } from '../../../../web/views/rules/cond
 import {
   findMissingPrompt,
   updateGuard,
-  ownCondition,
-  setOwnCondition,
+  userConditionOf,
+  setUserCondition,
 } from '../../../../web/views/rules/rule-guard.js';
 import { YamlCursor } from '../../../../web/views/rules/yaml-cursor.js';
 import { addWindow, detachAlarmFromWindow, readsLastEvent } from '../../../../web/views/rules/window-alarm.js';
@@ -69,9 +69,9 @@ describe('a composed rule', () => {
 
   it('keeps the condition of its author separate from the generated guard', () => {
     const own = 'device == "a" || device == "b"';
-    const steps = [raise(`${p} > 1`), (rule: YamlCursor) => setOwnCondition(rule, own), raise(`${t} > 1`)];
+    const steps = [raise(`${p} > 1`), (rule: YamlCursor) => setUserCondition(rule, own), raise(`${t} > 1`)];
     const rule = open(compose(...steps));
-    assert.deepEqual([rule.field('where').text, ownCondition(rule)], [`has(${t}) && (${own})`, own]);
+    assert.deepEqual([rule.field('where').text, userConditionOf(rule)], [`has(${t}) && (${own})`, own]);
     assert.equal(
       compose(...steps, (one) => one.field('alarm').set(undefined)),
       `${head}where: ${own}\n`,

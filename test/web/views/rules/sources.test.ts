@@ -3,7 +3,7 @@ import { topicSegment } from '../../../../src/base/topic.js';
 import {
   conditionToWords,
   findDeviceSource,
-  findOffers,
+  listSuggestions,
   sourceToPattern,
   defaultKeyOf,
 } from '../../../../web/views/rules/sources.js';
@@ -16,7 +16,7 @@ const boiler = {
   events: { leak: { data: { type: 'object', fields: { liters: number } } } },
 } as const;
 const offersOf = (rule: object, phase: 'event' | 'action') =>
-  findOffers(new YamlCursor(rule, () => undefined), [boiler], phase);
+  listSuggestions(new YamlCursor(rule, () => undefined), [boiler], phase);
 
 describe('the sources of the composer', () => {
   it('write and read the patterns of devices, with names as the bus escapes them', () => {
@@ -35,7 +35,8 @@ describe('the sources of the composer', () => {
 
   it('offer the fields that are available in each phase', () => {
     const rule = { from: '/device/boiler/{device}/message/property/report', window: '1m', alarm: {} };
-    const names = (offers: ReturnType<typeof findOffers>): string[] => offers.list.map(({ expression }) => expression);
+    const names = (offers: ReturnType<typeof listSuggestions>): string[] =>
+      offers.list.map(({ expression }) => expression);
     assert.deepEqual(names(offersOf(rule, 'event')), ['value.properties.t', 'value.properties["a b"].x', 'device']);
     assert.match(names(offersOf(rule, 'action')).join(), /^count,.*alarm\.change/);
     assert.deepEqual(names(offersOf({ from: '/device/boiler/*/message/event/leak' }, 'event')), ['value.data.liters']);

@@ -10,5 +10,5 @@ export const clickHouseToken = {
   setting,
   findSql: `SELECT name FROM system.settings WHERE name = '${setting}'`,
   // Creates a random token, for an insert that must not be skipped as a duplicate.
-  draw: (): string => randomUUID(),
+  create: (): string => randomUUID(),
 } as const;

@@ -11,16 +11,16 @@ import type {
   BridgeServer,
 } from '../../api/bridge.js';
 import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
-import { type Item, Outcome, type Refusal } from '../outcome.js';
+import { type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.js';
 import { finishSoon } from '../../../../io/codec/codec-queue.js';
 import { textToBytesInSlices } from '../../../../io/codec/utf8-builder.js';
 import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
 import { type HttpResponse, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { clickHouseToken } from './clickhouse-token.js';
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
-import { dropToRefusal, toError, toRefusal } from './http-refusals.js';
+import { connectionResetToRefusal, toError, toRefusal } from './http-refusals.js';
 import { createInfluxFormat } from './influx-format.js';
-import { take } from '../../file/fields.js';
+import { parseFields } from '../../file/fields.js';
 import { httpFields } from '../options.js';
 
 type Secret = (() => Promise<string>) | undefined;
@@ -46,14 +46,14 @@ const formats = {
  * type differs from that of earlier points, but names only one such field per response. The format then adapts that
  * field, and the messages are posted again.
  */
-const roundsMax = 16;
+const conflictPostsMax = 16;
 const compress = promisify(gzip);
 
 /**
  * The bridge connector that posts batches to a webhook or to the HTTP interface of a database.
  *
  * The `HttpFormat` turns a batch into one request body. If the server rejects the request because of its content (a
- * `Refusal`), `Outcome` bisects the batch to find the bad messages. Other errors fail the connection, so the bridge
+ * `Refusal`), `BatchOutcome` bisects the batch to find the bad messages. Other errors fail the connection, so the bridge
  * retries or fails over.
  *
  * A rejected message normally goes to the dead letters. But a misconfigured server may reject everything, which must
@@ -86,7 +86,7 @@ function readSettings(plan: BridgePlan): HttpSettings {
   const { settings } = plan;
   requireOneHost(plan);
   requireNoSubscriptions(plan);
-  const { format, headers = {}, secret, proxy, compression, healthPath } = take(settings, httpFields);
+  const { format, headers = {}, secret, proxy, compression, healthPath } = parseFields(settings, httpFields);
   const invalidName = Object.keys(headers).find((name) => !/^[\w!#$%&'*+.^`|~-]+$/.test(name));
   if (invalidName !== undefined) {
     throw (settings.group('headers') ?? settings).fault(invalidName, 'give the name of an HTTP header');
@@ -115,7 +115,7 @@ async function readHeaders(
 
 /** Creates a client without timeouts of its own, because the bridge cancels a link at its deadlines. */
 function openClient({ cancel }: BridgeContext): HttpClient {
-  const client = new HttpClient({ answerBytesMax: 32 * 1024 * 1024, socketsMax: Infinity, resends: true });
+  const client = new HttpClient({ responseBytesMax: 32 * 1024 * 1024, socketsMax: Infinity, resends: true });
   cancel.listen(() => client.close());
   return client;
 }
@@ -170,7 +170,7 @@ async function checkHealth(
  * the same values. With a token, it compares the tokens instead. If the test query fails with an error response, no
  * token is used.
  */
-async function supportsToken(client: HttpClient, request: Omit<HttpRequest, 'method'>): Promise<boolean> {
+async function supportsDeduplicationToken(client: HttpClient, request: Omit<HttpRequest, 'method'>): Promise<boolean> {
   const [root, queryString] = request.path.split('?');
   const query = new URLSearchParams(queryString);
   if (!/^\s*INSERT\s+INTO\b/i.test(query.get('query') ?? '') || query.has(clickHouseToken.setting)) return false;
@@ -183,7 +183,7 @@ async function supportsToken(client: HttpClient, request: Omit<HttpRequest, 'met
  * Adds the deduplication token to a path. New messages get a new token even if their values equal earlier ones, and a
  * retried request gets the same token.
  */
-function withToken(path: string, ids: readonly string[], body: Uint8Array): string {
+function withDeduplicationToken(path: string, ids: readonly string[], body: Uint8Array): string {
   return `${path}&${clickHouseToken.setting}=${createHash('sha256').update(JSON.stringify(ids)).update(body).digest('hex')}`;
 }
 
@@ -198,11 +198,16 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
   const query = new URLSearchParams(configuredPath.split('?')[1]);
   const path = format.toPath?.(configuredPath, query) ?? configuredPath;
   const client = openClient(context);
-  const hasToken = await supportsToken(client, { ...endpoint, path, headers: configuredHeaders });
-  const toPath = (ids: readonly string[], body: Uint8Array): string => (hasToken ? withToken(path, ids, body) : path);
+  const hasToken = await supportsDeduplicationToken(client, { ...endpoint, path, headers: configuredHeaders });
+  const toPath = (ids: readonly string[], body: Uint8Array): string =>
+    hasToken ? withDeduplicationToken(path, ids, body) : path;
   const log = new LimitedLog(context.logger, context.clock);
 
-  const post = async (items: readonly Item<string>[], outcome: Outcome, round = 1): Promise<Refusal | undefined> => {
+  const post = async (
+    items: readonly EncodedMessage<string>[],
+    outcome: BatchOutcome,
+    round = 1,
+  ): Promise<Refusal | undefined> => {
     const uncompressed = await finishSoon(
       context.clock,
       textToBytesInSlices(format.join(items.map(({ data }) => data))),
@@ -220,9 +225,9 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     if (response.status >= 300) {
       const refusal = toRefusal(response, context.clock.wallMs());
       // After a type conflict, the format may learn the server's type. The items are then encoded and posted again.
-      const conflict = round < roundsMax ? format.learn?.(response.text) : undefined;
+      const conflict = round < conflictPostsMax ? format.adaptToTypeConflict?.(response.text) : undefined;
       if (conflict === undefined) return refusal;
-      const adapted: Item<string>[] = [];
+      const adapted: EncodedMessage<string>[] = [];
       for (const item of items) {
         adapted.push({ ...item, data: await finishSoon(context.clock, format.encode(item.message, query)) });
       }
@@ -239,22 +244,22 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     }
     return undefined;
   };
-  let isServerHealthy = true;
+  let previousBatchSucceeded = true;
   return {
     async send(batch) {
-      const outcome = new Outcome(batch, context);
+      const outcome = new BatchOutcome(batch, context);
       const items = await outcome.encodeInSlices((message) => format.encode(message, query));
       let acceptedRequests = 0;
       await outcome.send(items, async (subset) => {
-        const refusal = await post(subset, outcome).catch(dropToRefusal);
+        const refusal = await post(subset, outcome).catch(connectionResetToRefusal);
         if (refusal === undefined) acceptedRequests += 1;
         return refusal;
       });
       // If the whole previous batch was rejected, the server may have been broken until the middle of this one. Its
       // first rejections would then say nothing about the messages.
-      const isTrusted = isServerHealthy && acceptedRequests > 0;
-      if (items.length > 0) isServerHealthy = acceptedRequests > 0;
-      return isTrusted ? outcome.failures() : requireWitnesses(outcome.failures(), items);
+      const areRejectionsTrusted = previousBatchSucceeded && acceptedRequests > 0;
+      if (items.length > 0) previousBatchSucceeded = acceptedRequests > 0;
+      return areRejectionsTrusted ? outcome.failures() : requireWitnesses(outcome.failures(), items);
     },
     close: () => Promise.resolve(client.close()),
   };
@@ -264,7 +269,10 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
  * Sets `needsWitness` on the failures of the messages that were sent. Messages that could not be encoded, or that are
  * too large, are bad whatever the state of the server.
  */
-function requireWitnesses(failures: readonly BridgeFailure[], sent: readonly Item<string>[]): BridgeFailure[] {
+function requireWitnesses(
+  failures: readonly BridgeFailure[],
+  sent: readonly EncodedMessage<string>[],
+): BridgeFailure[] {
   const indexes = new Set(sent.map(({ index }) => index));
   return failures.map((failure) =>
     indexes.has(failure.index) && failure.kind !== 'too-large' ? { ...failure, needsWitness: true } : failure,

@@ -2,11 +2,11 @@ import { ClusterError, readField } from '../../../../base/errors.js';
 import type { Sliced } from '../../../../base/time/slices.js';
 import { toJsonInSlices } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
-import { requireString, routeOf } from '../clients.js';
+import { requireString, forwardOf } from '../clients.js';
 import type { Refusal } from '../outcome.js';
 import { fieldsOf, timeToIsoString } from '../values.js';
 import { readBulkItem } from './http-refusals.js';
-import { take } from '../../file/fields.js';
+import { parseFields } from '../../file/fields.js';
 import { elasticsearchFields, ndjsonFields } from '../options.js';
 
 /**
@@ -27,7 +27,7 @@ export interface HttpFormat {
    * Adapts the format to an error response. Returns a description of the conflict if `encode` may now produce something
    * that the server accepts.
    */
-  learn?(text: string): string | undefined;
+  adaptToTypeConflict?(text: string): string | undefined;
   /** Reads the result for each of `count` messages from a successful response. */
   readResults?(text: string, count: number): (Refusal | undefined)[];
 }
@@ -48,11 +48,11 @@ export function createJsonFormat(): HttpFormat {
 
 /** One line of JSON for each value. */
 export function createNdjsonFormat({ forwards }: BridgePlan): HttpFormat {
-  const routes = forwards.map((forward) => take(forward, ndjsonFields));
+  const routes = forwards.map((forward) => parseFields(forward, ndjsonFields));
   return {
     contentType: 'application/x-ndjson',
     encode(message) {
-      const { idField } = routeOf(routes, message);
+      const { idField } = forwardOf(routes, message);
       return encodeJson(idField === undefined ? message.value : { ...toDocument(message), [idField]: message.id });
     },
     join: joinLines,
@@ -66,12 +66,12 @@ export function createNdjsonFormat({ forwards }: BridgePlan): HttpFormat {
 export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat {
   const routes = forwards.map((forward) => {
     requireString(forward, 'remoteTopic', 'give the name of the index or data stream');
-    return take(forward, elasticsearchFields);
+    return parseFields(forward, elasticsearchFields);
   });
   return {
     contentType: 'application/x-ndjson',
     encode(message) {
-      const id = routeOf(routes, message).documentId?.(message.event);
+      const id = forwardOf(routes, message).documentId?.(message.event);
       const action = { [id === undefined ? 'create' : 'index']: { _index: message.topic, _id: id ?? message.id } };
       const document = { '@timestamp': timeToIsoString(message.timeMs), ...toDocument(message) };
       return encodeJson(document, `${JSON.stringify(action)}\n`);

@@ -33,7 +33,7 @@ export function toRefusal(response: HttpResponse, wallMs: number): Refusal {
  * Treats a dropped connection as an `unclear` failure, because one message may have crashed the handler. A server that
  * is down refuses the next connection, which ends the bisection. Rethrows other errors.
  */
-export function dropToRefusal(error: unknown): Refusal {
+export function connectionResetToRefusal(error: unknown): Refusal {
   const code = readField(error, 'code');
   if (code !== 'ECONNRESET' && code !== 'EPIPE') throw error;
   return { kind: 'unclear', reason: `the server has closed the connection: ${errorText(error)}` };

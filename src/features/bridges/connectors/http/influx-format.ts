@@ -5,7 +5,7 @@ import { countSteps, type IsFull, type Sliced } from '../../../../base/time/slic
 import { leavesOf } from '../../../../base/value-paths.js';
 import { isLongJson } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
-import { requireString, routeOf } from '../clients.js';
+import { requireString, forwardOf } from '../clients.js';
 import {
   charactersPerPart,
   charactersPerSlice,
@@ -16,7 +16,7 @@ import {
 } from '../values.js';
 import { readTime } from '../read-time.js';
 import { type HttpFormat, joinLines } from './http-formats.js';
-import { take } from '../../file/fields.js';
+import { parseFields } from '../../file/fields.js';
 import { influxFields } from '../options.js';
 
 const nanosecondsPerUnit = new Map([
@@ -34,16 +34,16 @@ const nanosecondsPerUnit = new Map([
  * within large values, so that they do not block the event loop.
  */
 export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): HttpFormat {
-  const unitOf = (query: URLSearchParams): bigint => {
+  const nanosecondsPerUnitOf = (query: URLSearchParams): bigint => {
     const unit = nanosecondsPerUnit.get(query.get('precision') ?? 'ns');
     if (unit === undefined) throw settings.fault('server', 'give ns, us, ms or s as precision');
     return unit;
   };
   // Rejects an invalid precision while the bridge is configured, and not only at its first message.
-  for (const url of urls) unitOf(new URLSearchParams(url.split('?')[1]));
+  for (const url of urls) nanosecondsPerUnitOf(new URLSearchParams(url.split('?')[1]));
   const routes = forwards.map((forward) => {
     requireString(forward, 'remoteTopic', 'give the name of the measurement');
-    const { tags = {}, time, integers, paths } = take(forward, influxFields);
+    const { tags = {}, time, integers, paths } = parseFields(forward, influxFields);
     return { tags: Object.entries(tags), time, paths, integers: new Set(integers) };
   });
   // The URL's parameter `precision` sets the unit of the timestamps. It is only kept if it is milliseconds or seconds,
@@ -52,13 +52,14 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
   // - Versions 1 and 2 have different names for microseconds, and version 1 reads an unknown name as nanoseconds.
   // - Without a `time` expression, the digits below a millisecond are needed to keep two points apart (see below).
   const hasExplicitTimes = routes.every(({ time }) => time !== undefined);
-  const keepsPrecision = (query: URLSearchParams): boolean => hasExplicitTimes && unitOf(query) >= 1_000_000n;
+  const keepsPrecision = (query: URLSearchParams): boolean =>
+    hasExplicitTimes && nanosecondsPerUnitOf(query) >= 1_000_000n;
   // Field types that the server has reported in type conflicts, by measurement and field.
-  const types = new BoundedMap<string, string>(10_000);
+  const serverFieldTypes = new BoundedMap<string, string>(10_000);
   return {
     contentType: 'text/plain; charset=utf-8',
     *encode(message, query) {
-      const route = routeOf(routes, message);
+      const route = forwardOf(routes, message);
       const { tags, time } = route;
       if (/^[#\s]/.test(message.topic)) {
         throw new ClusterError('invalid-value', 'a measurement must not begin with # or a space');
@@ -70,7 +71,7 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
         if (text === '') continue;
         series += `,${escapeName(name)}=${text.length > charactersPerSlice ? yield* escapeLongName(text) : escapeName(text)}`;
       }
-      const fields = yield* writeFields(message, route, types);
+      const fields = yield* writeFields(message, route, serverFieldTypes);
       // Points with the same series and time overwrite each other. Without a `time` expression, the message's sequence
       // number in the queue therefore fills the nanoseconds. It separates two points in one millisecond, and is the
       // same for a retry.
@@ -79,14 +80,14 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
         return `${point} ${BigInt(Math.floor(message.timeMs)) * 1_000_000n + BigInt(message.sequence % 1e6)}`;
       }
       const { ms, ns } = readTime(time(message.event));
-      const units = (BigInt(ms) * 1_000_000n + BigInt(ns)) / unitOf(query);
-      return `${point} ${keepsPrecision(query) ? units : units * unitOf(query)}`;
+      const units = (BigInt(ms) * 1_000_000n + BigInt(ns)) / nanosecondsPerUnitOf(query);
+      return `${point} ${keepsPrecision(query) ? units : units * nanosecondsPerUnitOf(query)}`;
     },
     toPath: (path, query) => (keepsPrecision(query) ? path : withoutPrecision(path)),
     join: joinLines,
-    learn(text) {
+    adaptToTypeConflict(text) {
       const [conflict, name, measurement, type] = typeConflict.exec(text.slice(0, 2000).replaceAll('\\"', '"')) ?? [];
-      if (type !== undefined) types.set(`${measurement}\n${name}`, type);
+      if (type !== undefined) serverFieldTypes.set(`${measurement}\n${name}`, type);
       return conflict;
     },
   };
@@ -94,19 +95,19 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
 
 /**
  * Writes the field set of a point. `integers` names the fields to write as integers, and `paths` adds a field for each
- * nested value. `types` has the types that the server has reported in conflicts, by measurement and field.
+ * nested value. `serverFieldTypes` has the types that the server has reported in conflicts, by measurement and field.
  */
 function* writeFields(
   { topic, value: messageValue }: BridgeMessage,
   { integers, paths }: { readonly integers: ReadonlySet<string>; readonly paths: boolean },
-  types: BoundedMap<string, string>,
+  serverFieldTypes: BoundedMap<string, string>,
 ): Sliced<string> {
   const isSliceUsedUp = countSteps(charactersPerSlice);
   const topLevelFields: readonly Field[] =
     typeof messageValue === 'object' ? fieldsOf(messageValue, 'the value') : [['value', messageValue]];
   const fields: string[] = [];
   let joinedFields = '';
-  for (const [name, value] of paths ? yield* withPaths(topLevelFields, isSliceUsedUp) : topLevelFields) {
+  for (const [name, value] of paths ? yield* withNestedFields(topLevelFields, isSliceUsedUp) : topLevelFields) {
     if (isSliceUsedUp(charactersPerPart + name.length)) {
       // Join the fields incrementally, because joining all of them at the end would take too long.
       if (fields.length > 1) joinedFields += `${fields.splice(0, fields.length - 1).join()},`;
@@ -115,7 +116,7 @@ function* writeFields(
     if (!hasValue(value)) continue;
     const encoded = isLongJson(value) ? yield* toLongField(value) : toField(value, integers.has(name));
     if (isSliceUsedUp(encoded.length)) yield;
-    const type = types.size === 0 ? undefined : types.get(`${topic}\n${name}`);
+    const type = serverFieldTypes.size === 0 ? undefined : serverFieldTypes.get(`${topic}\n${name}`);
     const text = type === undefined ? encoded : adaptField([name, value], encoded, type, topLevelFields);
     if (text === undefined) continue;
     fields.push(`${name.length > charactersPerSlice ? yield* escapeLongName(name) : escapeName(name)}=${text}`);
@@ -167,7 +168,7 @@ function typeOf(field: string): string {
  * because queries may read it. A path that collides with a field name, or is not a valid name, appears only in that
  * JSON. `isSliceUsedUp` counts characters, and returns true when it is time to pause.
  */
-function* withPaths(fields: readonly Field[], isSliceUsedUp: IsFull): Sliced<Iterable<Field>> {
+function* withNestedFields(fields: readonly Field[], isSliceUsedUp: IsFull): Sliced<Iterable<Field>> {
   if (fields.every(([, value]) => typeof value !== 'object')) return fields;
   const all = new Map(fields);
   let characters = 0;
@@ -177,7 +178,7 @@ function* withPaths(fields: readonly Field[], isSliceUsedUp: IsFull): Sliced<Ite
       if (typeof leaf === 'object') continue;
       characters += charactersPerPart + path.length;
       if (characters > pathCharactersMax) return fields;
-      if (!all.has(path) && !unwritable.test(path)) all.set(path, leaf);
+      if (!all.has(path) && !invalidName.test(path)) all.set(path, leaf);
     }
   }
   return all;
@@ -199,14 +200,14 @@ function hasValue(value: unknown): boolean {
 /**
  * Matches a name that is empty, has a control character, or has a backslash at its end or before a special character.
  */
-const unwritable = /^$|[\0-\x1f]|\\(?:[,= "]|$)/;
+const invalidName = /^$|[\0-\x1f]|\\(?:[,= "]|$)/;
 
 /**
  * Rejects names that cannot be written. The protocol has no escape for a line break in a name, and servers differ in
  * how they read a backslash before a special character.
  */
 function checkName(name: string): void {
-  if (unwritable.test(name)) {
+  if (invalidName.test(name)) {
     throw new ClusterError(
       'invalid-value',
       `the line protocol cannot write the name ${JSON.stringify(name.slice(0, 60))}`,

@@ -21,10 +21,10 @@ export function isKafkaTopic(name: string): boolean {
 }
 
 /** Returns Kafka's name (`id`) and message for an error code, and whether Kafka marks the error as retriable. */
-export function describeCode(kafka: Kafka, code: number): { id: string; reason: string; isPassing: boolean } {
+export function describeCode(kafka: Kafka, code: number): { id: string; reason: string; isRetriable: boolean } {
   const id = kafka.protocolErrorsCodesById[code] ?? `error ${code}`;
   const protocolError = kafka.protocolErrors[id];
-  return { id, reason: `Kafka: ${protocolError?.message ?? id}`, isPassing: protocolError?.canRetry === true };
+  return { id, reason: `Kafka: ${protocolError?.message ?? id}`, isRetriable: protocolError?.canRetry === true };
 }
 
 /** Lists an error and all its nested errors, outermost first. */
@@ -38,7 +38,7 @@ export function nestedErrors(error: unknown): unknown[] {
  * Converts an error of the client library. Its outer message only says that something failed, so the reason is taken
  * from the innermost error.
  */
-export function explain(cause: unknown): ClusterError {
+export function toClusterError(cause: unknown): ClusterError {
   if (cause instanceof ClusterError) return cause;
   const errors = nestedErrors(cause);
   const detail = readField(errors.at(-1), 'serverErrorMessage');

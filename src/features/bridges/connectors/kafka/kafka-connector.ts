@@ -3,10 +3,10 @@ import type { BaseOptions, SASLOptions } from '@platformatic/kafka';
 import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeEnd, BridgePlan, BridgeServer } from '../../api/bridge.js';
 import { firstHost, requireString } from '../clients.js';
-import { explain, isKafkaTopic, type Kafka } from './kafka-client.js';
+import { toClusterError, isKafkaTopic, type Kafka } from './kafka-client.js';
 import { KafkaReader, type ReaderSettings } from './kafka-reader.js';
 import { KafkaWriter, type WriterSettings } from './kafka-writer.js';
-import { take } from '../../file/fields.js';
+import { parseFields } from '../../file/fields.js';
 import { kafkaFields, kafkaForwardFields } from '../options.js';
 import type { Resolved } from '../../../../config/field.js';
 
@@ -18,7 +18,7 @@ type KafkaOptions = Resolved<typeof kafkaFields>;
 export const kafkaConnector: BridgeEnd = {
   async configure(plan) {
     const kafka = await loadPeer('kafka', 'this bridge');
-    const fieldValues = take(plan.settings, kafkaFields);
+    const fieldValues = parseFields(plan.settings, kafkaFields);
     const { clientId = `scalebus-${plan.name}`, sasl: mechanism } = fieldValues;
     const writerSettings = readWriter(fieldValues, plan, kafka);
     const readerSettings = readReader(fieldValues, plan);
@@ -56,7 +56,7 @@ export const kafkaConnector: BridgeEnd = {
 };
 
 function rethrow(error: unknown): never {
-  throw explain(error);
+  throw toClusterError(error);
 }
 
 function toSecurityOptions(server: BridgeServer, mechanism: SASLOptions['mechanism']): Partial<BaseOptions> {
@@ -84,7 +84,7 @@ function readWriter(fieldValues: KafkaOptions, { settings, forwards }: BridgePla
       const topic = requireString(forward, 'remoteTopic', topicHint);
       // A topic with `{` is a template, whose results are checked for each message.
       if (!topic.includes('{') && !isKafkaTopic(topic)) throw forward.fault('remoteTopic', topicHint);
-      return take(forward, kafkaForwardFields).partition;
+      return parseFields(forward, kafkaForwardFields).partition;
     }),
   };
 }

@@ -6,7 +6,7 @@ import type { ReceivedMessage } from '../../api/bridge.js';
 import { toBuffer } from '../clients.js';
 import { groupBy } from '../outcome.js';
 import { type FetchedPartition, fetchPartitions, type Position } from './fetch-partitions.js';
-import { destroyOnCancel, explain, type KafkaClient } from './kafka-client.js';
+import { destroyOnCancel, toClusterError, type KafkaClient } from './kafka-client.js';
 import { PartitionReading } from './partition-reading.js';
 import type { FetchedRecord } from './read-batches.js';
 
@@ -93,7 +93,7 @@ export class KafkaReader {
   }
 
   #onLost(error: unknown): void {
-    if (!this.#isClosed) this.#client.context.onLost(explain(error));
+    if (!this.#isClosed) this.#client.context.onLost(toClusterError(error));
   }
 
   async #run(deliver: Deliver): Promise<void> {
@@ -206,7 +206,7 @@ export class KafkaReader {
       );
     }
     position.offset = reading.offset;
-    return reading.fault;
+    return reading.error;
   }
 
   async #commit(positions: readonly Position[]): Promise<void> {

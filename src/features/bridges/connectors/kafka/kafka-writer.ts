@@ -4,13 +4,13 @@ import { ClusterError, errorText, readField, withoutCode } from '../../../../bas
 import { sleep } from '../../../../base/time/waiting.js';
 import type { BridgeFailure, BridgeMessage } from '../../api/bridge.js';
 import { positionPrefixOf } from '../clients.js';
-import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
+import { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.js';
 import { valueToString } from '../values.js';
 import type { EventFunction } from '../../file/field-kinds.js';
 import {
   describeCode,
   destroyOnCancel,
-  explain,
+  toClusterError,
   isKafkaTopic,
   type KafkaClient,
   nestedErrors,
@@ -29,7 +29,7 @@ export interface WriterSettings {
 }
 
 /** A message with its encoded key and its partition. */
-type PartitionedItem = Item<{ readonly key: Buffer; readonly partition: number }>;
+type PartitionedItem = EncodedMessage<{ readonly key: Buffer; readonly partition: number }>;
 
 /** The records of one partition. */
 interface PartitionItems {
@@ -39,7 +39,7 @@ interface PartitionItems {
 }
 
 /** The encoded batch for one partition. `result` is undefined until Kafka has stored or finally rejected it. */
-interface Request extends PartitionItems, PartitionBatch {
+interface PartitionRequest extends PartitionItems, PartitionBatch {
   result?: 'stored' | Refusal;
 }
 
@@ -69,7 +69,7 @@ const retryMs = 100;
 
 /**
  * The Kafka producer for one connection of a bridge. `send` groups a batch by partition, encodes one record batch for
- * each, and sends one Produce request to each leader. If a partition rejects its records, `Outcome` bisects them to
+ * each, and sends one Produce request to each leader. If a partition rejects its records, `BatchOutcome` bisects them to
  * find the bad ones.
  *
  * With idempotence, the writer tracks the sequence number of each partition itself:
@@ -114,7 +114,7 @@ export class KafkaWriter {
   }
 
   async send(batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
-    const outcome = new Outcome(batch, this.#client.context);
+    const outcome = new BatchOutcome(batch, this.#client.context);
     const { counts, missing } = await this.#fetchPartitionCounts(batch);
     const partitioned = outcome.encode((message) => {
       const key = Buffer.from(message.key);
@@ -132,11 +132,15 @@ export class KafkaWriter {
       outcome.fail(ofTopic, refusal);
       return [];
     });
-    const refusals = await this.#store(groups);
+    const refusals = await this.#produceWithRetries(groups);
     for (const [at, group] of groups.entries()) {
       const refusal = refusals[at];
       if (refusal !== undefined) {
-        await outcome.split(group.items, refusal, async (items) => (await this.#store([{ ...group, items }]))[0]);
+        await outcome.bisect(
+          group.items,
+          refusal,
+          async (items) => (await this.#produceWithRetries([{ ...group, items }]))[0],
+        );
       }
     }
     return outcome.failures();
@@ -154,27 +158,27 @@ export class KafkaWriter {
     batch: readonly BridgeMessage[],
   ): Promise<{ counts: Map<string, number>; missing: Map<string, Refusal> }> {
     const counts = new Map<string, number>();
-    const missing = new Map<string, Refusal>();
+    const topicRefusals = new Map<string, Refusal>();
     const lookUp = async (topic: string): Promise<void> => {
       try {
         const { topics } = await this.#producer.metadata({ topics: [topic] });
         counts.set(topic, topics.get(topic)?.partitionsCount ?? 1);
       } catch (error) {
-        missing.set(topic, toTopicRefusal(topic, error));
+        topicRefusals.set(topic, toTopicRefusal(topic, error));
       }
     };
     await Promise.all(
       [...new Set(batch.map(({ topic }) => topic))].map(async (topic) => {
         if (isKafkaTopic(topic)) await lookUp(topic);
         else {
-          missing.set(topic, {
+          topicRefusals.set(topic, {
             kind: 'refused',
             reason: `Kafka does not allow the topic name ${JSON.stringify(topic)}`,
           });
         }
       }),
     );
-    return { counts, missing };
+    return { counts, missing: topicRefusals };
   }
 
   #choosePartition(message: BridgeMessage, key: Buffer, count: number): number {
@@ -200,7 +204,7 @@ export class KafkaWriter {
    * Produces the groups, and resolves with the refusal of each one that was not stored. A retry has the same bytes, so
    * Kafka recognises it.
    */
-  async #store(groups: readonly PartitionItems[]): Promise<(Refusal | undefined)[]> {
+  async #produceWithRetries(groups: readonly PartitionItems[]): Promise<(Refusal | undefined)[]> {
     const { kafka, context } = this.#client;
     if (groups.length === 0) return [];
     await this.#ensureProducerId();
@@ -209,7 +213,7 @@ export class KafkaWriter {
       producer: this.#producerId,
       positionPrefix: positionPrefixOf(context),
     };
-    const requests = groups.map((group): Request => {
+    const requests = groups.map((group): PartitionRequest => {
       const { topic, partition, items } = group;
       return {
         topic,
@@ -241,7 +245,11 @@ export class KafkaWriter {
   }
 
   /** Sends requests to one leader. Rejects unless every request has a result afterwards. */
-  async #sendTo(leader: Broker | undefined, requests: readonly Request[], isFirst: boolean): Promise<void> {
+  async #sendTo(
+    leader: Broker | undefined,
+    requests: readonly PartitionRequest[],
+    isFirstAttempt: boolean,
+  ): Promise<void> {
     if (leader === undefined) throw new ClusterError('unavailable', 'Kafka: a partition has no leader');
     const codes = await produce(this.#client, await this.#producer.connections.get(leader), requests);
     let failure: string | undefined;
@@ -254,13 +262,13 @@ export class KafkaWriter {
         );
         continue;
       }
-      const { id, reason, isPassing } = describeCode(this.#client.kafka, codes[at] ?? -1);
+      const { id, reason, isRetriable } = describeCode(this.#client.kafka, codes[at] ?? -1);
       const knownRefusal = refusalKinds.get(id);
-      const isLinkError = knownRefusal === undefined && (isPassing || producerError.test(id));
+      const isConnectionError = knownRefusal === undefined && (isRetriable || producerError.test(id));
       // A rejection is only final on the first attempt. On a retry, Kafka may have stored an earlier attempt whose
       // response was lost. Bisecting would then reuse its sequence numbers for other records, so the attempt fails
       // instead.
-      if (isLinkError || !isFirst) failure = reason;
+      if (isConnectionError || !isFirstAttempt) failure = reason;
       else request.result = { kind: 'unclear', ...knownRefusal, reason };
       // After an unknown error, the batch may have been stored all the same.
       if (knownRefusal === undefined && request.result !== undefined) this.#needsNewProducerId = true;
@@ -279,7 +287,7 @@ function toTopicRefusal(topic: string, error: unknown): Refusal {
   }
   const knownRefusal = refusalKinds.get(readField(nestedErrors(error).at(-1), 'apiId'));
   if (knownRefusal === undefined) throw error;
-  return { ...knownRefusal, reason: `${withoutCode(explain(error).message)} (${topic})` };
+  return { ...knownRefusal, reason: `${withoutCode(toClusterError(error).message)} (${topic})` };
 }
 
 function partitionKeyOf({ topic, partition }: PartitionItems): string {

@@ -15,7 +15,7 @@ export class PartitionReading {
   /** The offset for the next fetch, once all chunks have been consumed. */
   offset: bigint;
   /** The error that ended the iteration early, if any. */
-  fault: ClusterError | undefined;
+  error: ClusterError | undefined;
   readonly #kafka: Kafka;
   readonly #response: FetchedPartition;
   readonly #bytesMax: number;
@@ -48,7 +48,7 @@ export class PartitionReading {
         current = undefined;
       }
     } catch (error) {
-      this.fault = this.#explain(error, current);
+      this.error = this.#explain(error, current);
     }
     if (chunk.length > 0) yield chunk;
   }

@@ -1,10 +1,10 @@
 import { ClusterError } from '../../../../base/errors.js';
 import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeEnd } from '../../api/bridge.js';
-import { requireOneHost, requireString, routeOf } from '../clients.js';
-import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
+import { requireOneHost, requireString, forwardOf } from '../clients.js';
+import { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../outcome.js';
 import { RocketmqProxy, type RocketmqStatus } from './rocketmq-proxy.js';
-import { take } from '../../file/fields.js';
+import { parseFields } from '../../file/fields.js';
 import { rocketmqFields, rocketmqForwardFields } from '../options.js';
 
 const ok = 20_000;
@@ -36,7 +36,7 @@ const callsMax = 64;
 export const proxyConnector: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
-    const { namespace = '' } = take(plan.settings, rocketmqFields);
+    const { namespace = '' } = parseFields(plan.settings, rocketmqFields);
     const routes = plan.forwards.map((forward) => {
       // While a broker is down, its topics are "not found", and the bridge must wait. With computed topic names, it
       // could not tell that from a message with a wrong topic, so the name must be fixed.
@@ -45,7 +45,7 @@ export const proxyConnector: BridgeEnd = {
       if (!/^[\w%|-]{1,127}$/.test(topic)) throw forward.fault('remoteTopic', hint);
       return {
         topic: `${forward.text('prefix') ?? ''}${topic}${forward.text('suffix') ?? ''}`,
-        tag: take(forward, rocketmqForwardFields).tag,
+        tag: parseFields(forward, rocketmqForwardFields).tag,
       };
     });
     const libraries = await loadPeer('rocketmq', 'this bridge');
@@ -53,7 +53,7 @@ export const proxyConnector: BridgeEnd = {
       async connect(server, context) {
         const proxy = new RocketmqProxy(libraries, server, context, namespace);
         const fifoTopics = await findFifoTopics(proxy, new Set(routes.map(({ topic }) => topic)));
-        const sendKeys = async (keys: Iterable<Item<string>[]>, outcome: Outcome): Promise<void> => {
+        const sendKeys = async (keys: Iterable<EncodedMessage<string>[]>, outcome: BatchOutcome): Promise<void> => {
           for (const items of keys) {
             for (const item of items) {
               // An earlier message of this key will be retried, and this one must not overtake it.
@@ -72,8 +72,8 @@ export const proxyConnector: BridgeEnd = {
           // Each call has its own deadline, because a batch with a single key takes one round trip per message.
           hasDeadlines: true,
           async send(batch) {
-            const outcome = new Outcome(batch, context);
-            const items = outcome.encode((message) => routeOf(routes, message).tag?.(message.event) ?? '');
+            const outcome = new BatchOutcome(batch, context);
+            const items = outcome.encode((message) => forwardOf(routes, message).tag?.(message.event) ?? '');
             // The senders share one iterator, so each key has one sender.
             const keys = groupBy(items, ({ message }) => message.key).values();
             await Promise.all(Array.from({ length: Math.min(callsMax, items.length) }, () => sendKeys(keys, outcome)));

@@ -41,7 +41,7 @@ export function* toLongCell(value: unknown, type: ColumnType | undefined, parts:
 export interface CellParts {
   readonly dialect: Dialect;
   /** Counts characters, and returns true when it is time to pause. */
-  readonly isFull: IsFull;
+  readonly isSliceUsedUp: IsFull;
 }
 
 /** Returns the number of characters that a cell counts towards a pause. */
@@ -59,7 +59,7 @@ function* toLongScalar(value: unknown, type: ColumnType | undefined, dialect: Di
 
 /** Writes a PostgreSQL array literal, such as `{"1",NULL}`. MySQL has no arrays. */
 function* writeArray(items: readonly unknown[], type: ColumnType, parts: CellParts): Sliced<string> {
-  const { dialect, isFull } = parts;
+  const { dialect, isSliceUsedUp: isFull } = parts;
   const literals: string[] = [];
   let joinedLiterals = '';
   for (const item of items) {

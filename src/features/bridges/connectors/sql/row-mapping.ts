@@ -1,7 +1,7 @@
 import type { BridgeMessage, BridgeSettings } from '../../api/bridge.js';
 import { requireString } from '../clients.js';
 import { fieldsOf } from '../values.js';
-import { take } from '../../file/fields.js';
+import { parseFields } from '../../file/fields.js';
 import { rowFields } from '../options.js';
 import { findTablePlan, type TablePlan } from './table-plan.js';
 import type { Resolved } from '../../../../config/field.js';
@@ -65,7 +65,7 @@ export function readRowMappings(forwards: readonly BridgeSettings[]): RowMapping
 }
 
 function readRowMapping(forward: BridgeSettings): RowMapping {
-  const options = take(forward, rowFields);
+  const options = parseFields(forward, rowFields);
   const { each, upsert = [], history } = options;
   const table = requireString(forward, 'table', 'give the name of the table');
   if (!table.split('.').every((part) => plainName.test(part))) {

@@ -8,8 +8,8 @@ import type {
   BridgeMessage,
   BridgeServer,
 } from '../../api/bridge.js';
-import { requireNoSubscriptions, requireOneHost, routeOf } from '../clients.js';
-import { groupBy, Outcome } from '../outcome.js';
+import { requireNoSubscriptions, requireOneHost, forwardOf } from '../clients.js';
+import { groupBy, BatchOutcome } from '../outcome.js';
 import type { Database, Dialect } from './database.js';
 import { loadMysql } from './mysql.js';
 import { loadPostgresql } from './postgresql.js';
@@ -27,7 +27,7 @@ export const mysqlConnector: BridgeEnd = createSqlConnector(loadMysql);
 
 /**
  * Creates the bridge connector for a database. Each forward (an item of the bridge file that selects events) inserts
- * its messages into one table. If the database rejects a statement, `Outcome` bisects its messages to find the bad
+ * its messages into one table. If the database rejects a statement, `BatchOutcome` bisects its messages to find the bad
  * ones. One forward with the field `history` also makes its table readable as device history.
  */
 function createSqlConnector(load: () => Promise<Dialect>): BridgeEnd {
@@ -146,18 +146,18 @@ async function write(
   batch: readonly BridgeMessage[],
   context: BridgeContext,
 ): Promise<BridgeFailure[]> {
-  const outcome = new Outcome(batch, context);
+  const outcome = new BatchOutcome(batch, context);
   // Reread the types for every batch. The server accepts many values that were converted for an earlier type, so
   // waiting for an error is not enough.
-  await readTypes(new Set(batch.map((message) => routeOf(tables, message))), context);
+  await readTypes(new Set(batch.map((message) => forwardOf(tables, message))), context);
   const nowMs = context.clock.wallMs();
-  const all = await outcome.encodeInSlices((message) => routeOf(tables, message).toRows(message));
-  for (const items of groupBy(all, ({ message }) => routeOf(tables, message).mapping.table).values()) {
+  const all = await outcome.encodeInSlices((message) => forwardOf(tables, message).toRows(message));
+  for (const items of groupBy(all, ({ message }) => forwardOf(tables, message).mapping.table).values()) {
     // Two forwards may write the same table, so only consecutive messages of one forward share a statement.
     let start = 0;
     for (const [at, { message }] of items.entries()) {
       if (items[at + 1]?.message.route === message.route) continue;
-      const table = routeOf(tables, message);
+      const table = forwardOf(tables, message);
       context.onWait?.(describeWait(table));
       await outcome.send(items.slice(start, at + 1), (subset) => table.insert(subset, nowMs, context.clock));
       start = at + 1;

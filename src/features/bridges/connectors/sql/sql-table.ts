@@ -10,7 +10,7 @@ import { isLongJson } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage } from '../../api/bridge.js';
 import type { DeviceRef } from '../../../devices/api/device.js';
 import type { DevicePoint } from '../../../devices/api.js';
-import { errorToRefusal, groupBy, type Item, type Refusal } from '../outcome.js';
+import { errorToRefusal, groupBy, type EncodedMessage, type Refusal } from '../outcome.js';
 import { charactersPerSlice, fieldsOf } from '../values.js';
 import { cellToValue, escapedBytesMax, toCell, toLongCell, weighCell } from './cells.js';
 import type { Cell, ColumnType, Database, Dialect } from './database.js';
@@ -44,7 +44,7 @@ export class SqlTable {
    * The index in a row of the column `mapping.upsertTime`, or -1 if there is none. An upsert compares that column, so
    * that an older row does not replace a newer one.
    */
-  readonly #timeIndex: number;
+  readonly #upsertTimeIndex: number;
   /** The column types. The array is only replaced when a type changes, so it can be compared by identity. */
   #types: readonly ColumnType[] = [];
 
@@ -53,7 +53,7 @@ export class SqlTable {
     this.#database = database;
     this.#dialect = dialect;
     this.#quote = dialect.quote;
-    this.#timeIndex = mapping.columns.findIndex((name) => name === mapping.upsertTime);
+    this.#upsertTimeIndex = mapping.columns.findIndex((name) => name === mapping.upsertTime);
   }
 
   /**
@@ -99,7 +99,7 @@ export class SqlTable {
         // memory.
         let cell = Object.is(value, previousValues[at]) ? cells.at(-1)?.[at] : undefined;
         cell ??= isLongJson(value)
-          ? yield* toLongCell(value, types[at], { dialect, isFull: isSliceUsedUp })
+          ? yield* toLongCell(value, types[at], { dialect, isSliceUsedUp: isSliceUsedUp })
           : toCell(value, types[at], dialect);
         row.push(cell);
         if (isSliceUsedUp(weighCell(cell))) yield;
@@ -110,8 +110,8 @@ export class SqlTable {
     // Reject NaN as the time of an upsert. PostgreSQL sorts it above all numbers, so no later row would ever replace
     // this one.
     if (
-      types[this.#timeIndex]?.kind === 'number' &&
-      !cells.every((row) => Number.isFinite(Number(row[this.#timeIndex])))
+      types[this.#upsertTimeIndex]?.kind === 'number' &&
+      !cells.every((row) => Number.isFinite(Number(row[this.#upsertTimeIndex])))
     ) {
       throw new ClusterError('invalid-value', `the column ${this.mapping.upsertTime} needs a number`);
     }
@@ -122,7 +122,7 @@ export class SqlTable {
    * Writes all rows or none. Resolves with the reason if the rows may be the cause of a failure, and rejects for other
    * errors. `nowMs` is the wall time.
    */
-  async insert(items: readonly Item<Rows>[], nowMs: number, clock: Clock): Promise<Refusal | undefined> {
+  async insert(items: readonly EncodedMessage<Rows>[], nowMs: number, clock: Clock): Promise<Refusal | undefined> {
     const refusal = await this.#insertConverted(items, nowMs, clock);
     if (refusal === undefined || items.length > 1) return refusal;
     // A single message was rejected. If a column type has changed since its rows were converted, the message may not be
@@ -140,7 +140,11 @@ export class SqlTable {
     }
   }
 
-  async #insertConverted(items: readonly Item<Rows>[], nowMs: number, clock: Clock): Promise<Refusal | undefined> {
+  async #insertConverted(
+    items: readonly EncodedMessage<Rows>[],
+    nowMs: number,
+    clock: Clock,
+  ): Promise<Refusal | undefined> {
     const all: Cell[][] = [];
     try {
       for (const { data, message } of items) {
@@ -151,7 +155,7 @@ export class SqlTable {
       return errorToRefusal(error);
     }
     if (all.length === 0) return undefined;
-    const time = this.#findTime(nowMs);
+    const time = this.#findUpsertOrder(nowMs);
     const rows = this.#newestOfEachKey(all, time?.order);
     const cells = rows.flat();
     const columns = this.mapping.columns.map(this.#quote);
@@ -221,9 +225,9 @@ export class SqlTable {
    * or number is only compared if the user has named it in `upsertTime`, because a time that is stored as a string need
    * not sort chronologically.
    */
-  #findTime(nowMs: number): { column: string; order: UpsertOrder } | undefined {
+  #findUpsertOrder(nowMs: number): { column: string; order: UpsertOrder } | undefined {
     const { upsertTime, isUpsertTimeExplicit } = this.mapping;
-    const type = this.#types[this.#timeIndex];
+    const type = this.#types[this.#upsertTimeIndex];
     if (upsertTime === undefined || type === undefined) return undefined;
     if (!isUpsertTimeExplicit && type.kind !== 'time' && type.kind !== 'number') return undefined;
     return { column: this.#quote(upsertTime), order: new UpsertOrder(type, this.#dialect, nowMs) };
@@ -236,7 +240,7 @@ export class SqlTable {
   #newestOfEachKey(rows: readonly Cell[][], order: UpsertOrder | undefined): readonly Cell[][] {
     const keyIndexes = this.mapping.upsert.map((name) => this.mapping.columns.indexOf(name));
     if (keyIndexes.length === 0) return rows;
-    const at = this.#timeIndex;
+    const at = this.#upsertTimeIndex;
     const newest = new Map<string, Cell[]>();
     for (const row of rows) {
       const key = toJson(keyIndexes.map((keyIndex) => row[keyIndex]));

@@ -29,21 +29,21 @@ export class UpsertOrder {
    * numeric column may hold seconds, milliseconds, microseconds or nanoseconds, so it has one range for each unit: from
    * now in that unit, up to the numbers that must be in the next smaller unit.
    */
-  readonly #future: readonly (readonly [above: string | number, below?: number])[];
+  readonly #futureRanges: readonly (readonly [above: string | number, below?: number])[];
 
   constructor(type: ColumnType, dialect: Dialect, nowMs: number) {
     const limitMs = Math.floor(nowMs) + aheadMsMax;
     this.#isNumber = type.kind === 'number';
-    if (this.#isNumber) this.#future = units.map(([perMs, next]) => [Math.floor(limitMs * perMs), next]);
-    else this.#future = type.kind === 'time' ? [[dialect.time(limitMs)]] : [];
+    if (this.#isNumber) this.#futureRanges = units.map(([perMs, next]) => [Math.floor(limitMs * perMs), next]);
+    else this.#futureRanges = type.kind === 'time' ? [[dialect.time(limitMs)]] : [];
   }
 
-  replaces(next: Cell, old: Cell): boolean {
-    if (next === null || old === null) return true;
-    const time = this.#toComparable(old);
+  replaces(incoming: Cell, existing: Cell): boolean {
+    if (incoming === null || existing === null) return true;
+    const time = this.#toComparable(existing);
     return (
-      this.#toComparable(next) >= time ||
-      this.#future.some(([above, below]) => time > above && (below === undefined || Number(time) < below))
+      this.#toComparable(incoming) >= time ||
+      this.#futureRanges.some(([above, below]) => time > above && (below === undefined || Number(time) < below))
     );
   }
 
@@ -51,11 +51,11 @@ export class UpsertOrder {
    * The rule of `replaces` as an SQL condition on two expressions. The bounds are inlined without escaping, which is
    * safe because they are computed from this node's clock.
    */
-  toSql(next: string, old: string): string {
-    const ahead = this.#future.map(([above, below]) =>
-      below === undefined ? `${old} > '${above}'` : `(${old} > ${above} AND ${old} < ${below})`,
+  toSql(incoming: string, existing: string): string {
+    const ahead = this.#futureRanges.map(([above, below]) =>
+      below === undefined ? `${existing} > '${above}'` : `(${existing} > ${above} AND ${existing} < ${below})`,
     );
-    return [`${next} IS NULL`, `${old} IS NULL`, `${next} >= ${old}`, ...ahead].join(' OR ');
+    return [`${incoming} IS NULL`, `${existing} IS NULL`, `${incoming} >= ${existing}`, ...ahead].join(' OR ');
   }
 
   /** Long integers are compared as BigInt, because a double cannot hold all digits of nanoseconds. */

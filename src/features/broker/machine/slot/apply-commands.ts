@@ -30,7 +30,7 @@ export function applyCommands(
   slots: ReadonlyMap<number, BrokerSlot>,
   host: SlotHost,
 ): SlotResponse[] {
-  const served = { all: slots, keeping: [...slots.values()].filter(({ gaps }) => gaps.state !== 'closed') };
+  const served = { all: slots, withGap: [...slots.values()].filter(({ gaps }) => gaps.state !== 'closed') };
   const responses: SlotResponse[] = [];
   let budgetEndBytes = host.writtenBytes + workBytes;
   for (const { number, slot, command } of commands) {
@@ -63,7 +63,7 @@ interface ServedSlots {
    * The slots with a gap: nodes that may have some of their sessions are absent, so they may buffer messages for those
    * sessions.
    */
-  readonly keeping: readonly BrokerSlot[];
+  readonly withGap: readonly BrokerSlot[];
 }
 
 /** Returns the slots that may have retained messages for a filter. */
@@ -83,7 +83,7 @@ interface Publication {
   readonly serial: Serial;
   readonly job: Serial | undefined;
   /** The slots that must record the job as seen. Undefined unless a job has published the message. */
-  readonly changed: Set<BrokerSlot> | undefined;
+  readonly changedSlots: Set<BrokerSlot> | undefined;
 }
 
 function publish({ message: bytes, job }: CarriedMessage, serial: Serial, slots: ServedSlots, host: SlotHost): number {
@@ -91,7 +91,7 @@ function publish({ message: bytes, job }: CarriedMessage, serial: Serial, slots:
   if (message === undefined) return codes.unspecified;
   const stored = { id: serialToText(job ?? serial), bytes };
   const changed = job === undefined ? undefined : new Set<BrokerSlot>();
-  const publication = { message, stored, serial, job, changed };
+  const publication = { message, stored, serial, job, changedSlots: changed };
   let code: number = codes.noSubscribers;
   for (const matching of host.subscribers.find(message.topic)) {
     const slot = slots.all.get(matching.slot);
@@ -99,13 +99,13 @@ function publish({ message: bytes, job }: CarriedMessage, serial: Serial, slots:
     // `busy` from any session wins, then `success`.
     if (code !== codes.busy && sessionCode !== codes.noSubscribers) code = sessionCode;
   }
-  for (const slot of slots.keeping) bufferForMissing(publication, slot);
+  for (const slot of slots.withGap) bufferForMissing(publication, slot);
   if (job !== undefined) for (const { journal } of changed ?? []) journal.markSeen(job);
   return code;
 }
 
 function deliver(publication: Publication, slot: BrokerSlot, { session, subscriptions: all }: MatchingSession): number {
-  const { message, stored, serial, job, changed } = publication;
+  const { message, stored, serial, job, changedSlots: changed } = publication;
   const subscriptions = session.clientId === message.publisher ? all.filter(({ noLocal }) => !noLocal) : all;
   if (subscriptions.length === 0) return codes.noSubscribers;
   const terms = findTerms(session, subscriptions, message);
@@ -127,7 +127,10 @@ function deliver(publication: Publication, slot: BrokerSlot, { session, subscrip
  * Buffers a message for the missing sessions of a gap. QoS 0 is skipped, to reserve the small capacity for acknowledged
  * messages.
  */
-function bufferForMissing({ message, stored, serial, job, changed }: Publication, slot: BrokerSlot): void {
+function bufferForMissing(
+  { message, stored, serial, job, changedSlots: changed }: Publication,
+  slot: BrokerSlot,
+): void {
   if (!slot.gaps.isBuffering || message.qos === 0 || isDuplicate(slot, serial, job)) return;
   slot.gaps.buffer(message, stored);
   changed?.add(slot);

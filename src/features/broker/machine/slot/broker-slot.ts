@@ -80,7 +80,7 @@ export class BrokerSlot {
     yield* this.journal.load(records);
     yield* this.gaps.load(records, messages);
     yield* this.clients.load(records, messages);
-    yield* this.gaps.start({ messages, isFull: isSliceUsedUp }, absence);
+    yield* this.gaps.start({ messages, isSliceUsedUp: isSliceUsedUp }, absence);
     // Delayed messages are stored as retained messages under a special key prefix.
     const retained = records.of(keyPrefixes.retained);
     yield* this.retained.load(
@@ -163,16 +163,16 @@ export class BrokerSlot {
       clients.close(client, { expiryMs: command.expiryMs, will: command.keepsWill ? client.record.will : undefined });
       // Pass the client's queued messages of shared subscriptions on to other members.
       for (const { text, group } of client.session?.subscriptions.values() ?? []) {
-        if (group !== undefined) clients.handOver(client, text);
+        if (group !== undefined) clients.redistributeShared(client, text);
       }
-      clients.handOverLeft(client);
+      clients.redistributeUnsubscribed(client);
       return codes.success;
     }
     const session = clients.sessionOf(client);
-    // A PUBREL. The client may now reuse the packet identifier. `uses` counts how often each identifier was released,
+    // A PUBREL. The client may now reuse the packet identifier. `packetIdUses` counts how often each identifier was released,
     // so that the next message with it gets a different message id, and is not taken for a duplicate.
     if (command.kind === 'release') {
-      clients.uses.onRelease(client.clientId, command.packetId);
+      clients.packetIdUses.onRelease(client.clientId, command.packetId);
       return session.closeIncoming(command.packetId) ? codes.success : codes.packetIdUnknown;
     }
     if (command.kind === 'subscribe') return this.#subscribe(client, session, command);
@@ -304,10 +304,10 @@ export class BrokerSlot {
     return done(codes.success);
   }
 
-  /** Lists all sessions, or only the session of the client id `only`. */
-  list(only: string | undefined): readonly ClientSummary[] {
+  /** Lists all sessions, or only the session of the client id `clientIdFilter`. */
+  list(clientIdFilter: string | undefined): readonly ClientSummary[] {
     const { all } = this.clients;
-    return (only === undefined ? [...all.values()] : [all.get(only)])
+    return (clientIdFilter === undefined ? [...all.values()] : [all.get(clientIdFilter)])
       .filter((client) => client !== undefined)
       .filter(({ record }) => hasSession(record))
       .map(({ clientId, record, session }) => ({

@@ -16,11 +16,14 @@ import type { SlotRecords } from './slot-records.js';
  * Number of release counters per session. Identifiers that differ by a multiple of this, such as 1 and 65, share a
  * counter. If both are in flight, the release of one changes the id of the other, whose resend is then not recognized.
  */
-const groupCount = 64;
+const counterCount = 64;
 
 /** Returns the counters after a PUBREL. The slot and the node of the connection MUST both count each one. */
 export function countRelease({ session, counts }: PacketUses, packetId: number): PacketUses {
-  const next = Array.from({ length: groupCount }, (_, at) => (counts[at] ?? 0) + Number(at === packetId % groupCount));
+  const next = Array.from(
+    { length: counterCount },
+    (_, at) => (counts[at] ?? 0) + Number(at === packetId % counterCount),
+  );
   return { session, counts: next };
 }
 
@@ -29,8 +32,8 @@ export function countRelease({ session, counts }: PacketUses, packetId: number):
  * on any node, even if the slot never received the first attempt. The next message with this identifier gets another
  * id, because a PUBREL lies between them.
  */
-export function nameMessage({ session, counts }: PacketUses, packetId: number): string {
-  return `${session} ${packetId} ${counts[packetId % groupCount] ?? 0}`;
+export function toMessageId({ session, counts }: PacketUses, packetId: number): string {
+  return `${session} ${packetId} ${counts[packetId % counterCount] ?? 0}`;
 }
 
 /**

@@ -334,7 +334,7 @@ export function mergeRecords(
   // The later retained message wins, as it would on a single broker. That is right even if its side of the partition
   // never saw the earlier one, because a retained message replaces the previous value completely.
   if (key.startsWith(keyPrefixes.retained) && !haveSamePayload(values)) onDropped?.();
-  return (key.startsWith(keyPrefixes.client) ? findLostClient(values) : undefined) ?? values[0];
+  return (key.startsWith(keyPrefixes.client) ? findRecordForcingReconnect(values) : undefined) ?? values[0];
 }
 
 /**
@@ -346,7 +346,7 @@ export function mergeRecords(
  *
  * `values` begins with the winning record. Returns `undefined` if the case does not apply.
  */
-function findLostClient(values: readonly Uint8Array[]): Uint8Array | undefined {
+function findRecordForcingReconnect(values: readonly Uint8Array[]): Uint8Array | undefined {
   const [winner, ...others] = values.map((value) => decode(recordLayouts.client, value));
   if (winner?.state !== 'connected' || winner.will === undefined) return undefined;
   // A lost connection without a will is taken as one whose will was published, because publishing removes it.
@@ -370,11 +370,11 @@ function haveSamePayload(values: readonly Uint8Array[]): boolean {
 }
 
 function rank(key: string, value: Uint8Array): number {
-  return findRank[key.charAt(0)]?.(value) ?? 0;
+  return rankersByPrefix[key.charAt(0)]?.(value) ?? 0;
 }
 
 /** Ranks the versions of a record, by the first character of its key. The highest rank wins a merge. */
-const findRank: Readonly<Record<string, (value: Uint8Array) => number | undefined>> = {
+const rankersByPrefix: Readonly<Record<string, (value: Uint8Array) => number | undefined>> = {
   // The later connection wins. For the same connection, an ended state wins over `connected`. The factor 4 leaves room
   // for the index of the state.
   [keyPrefixes.client]: (value) => {

@@ -41,8 +41,8 @@ export function findCharge(message: Message | undefined): Charge | undefined {
  */
 export class RetainedCharges {
   readonly #users: SlotUsage | undefined;
-  readonly #byKey = new Map<string, { readonly account: Account; readonly bytes: number }>();
-  readonly #accounts = new Map<string, Account>();
+  readonly #byKey = new Map<string, { readonly account: PayerTotal; readonly bytes: number }>();
+  readonly #accounts = new Map<string, PayerTotal>();
 
   constructor(users: SlotUsage | undefined) {
     this.#users = users;
@@ -57,11 +57,11 @@ export class RetainedCharges {
     const growthOf = (isSamePayer: boolean): number => bytes - (isSamePayer ? (replaced?.bytes ?? 0) : 0);
     const hasCapacity = (quotaPayer: Payer, growth: number): boolean =>
       growth <= 0 || this.#users?.usage.findRefusal(quotaPayer, 'retained', growth) === undefined;
-    const loginGrowth = growthOf(replaced?.account.name === nameOf(charge));
-    if (tenant === undefined) return hasCapacity(payer, loginGrowth);
+    const userGrowth = growthOf(replaced?.account.name === toPayerKey(charge));
+    if (tenant === undefined) return hasCapacity(payer, userGrowth);
     // The earlier message on this topic was also charged to the tenant, whichever user retained it.
-    const { part, ...tenantPayer } = payer;
-    return hasCapacity(tenantPayer, growthOf(true)) && (part === undefined || hasCapacity(part, loginGrowth));
+    const { part: userPayer, ...tenantPayer } = payer;
+    return hasCapacity(tenantPayer, growthOf(true)) && (userPayer === undefined || hasCapacity(userPayer, userGrowth));
   }
 
   /** Replaces the charge for this key. `undefined` removes it. */
@@ -69,7 +69,7 @@ export class RetainedCharges {
     this.#release(key);
     if (charge === undefined || this.#users === undefined) return;
     const { user, tenant, bytes } = charge;
-    const name = nameOf(charge);
+    const name = toPayerKey(charge);
     const account = this.#accounts.get(name) ?? {
       name,
       count: 0,
@@ -99,12 +99,12 @@ export class RetainedCharges {
 }
 
 /** The charges of one combination of user and tenant in this slot. `count` is the number of its messages. */
-interface Account {
+interface PayerTotal {
   readonly name: string;
   readonly holding: Holding;
   count: number;
 }
 
-function nameOf({ user, tenant }: Charge): string {
+function toPayerKey({ user, tenant }: Charge): string {
   return JSON.stringify([user, tenant]);
 }

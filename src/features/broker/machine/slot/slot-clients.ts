@@ -44,7 +44,7 @@ export class SlotClients {
   readonly queues: SlotQueues;
   readonly subscriptions: SlotSubscriptions;
   /** Counts how often sessions have reused their QoS 2 packet identifiers, so that resent messages are recognized. */
-  readonly uses: SlotPacketUses;
+  readonly packetIdUses: SlotPacketUses;
   readonly #journal: SlotJournal;
   /** The connected clients of each node. */
   readonly #byNode = new Map<string, Set<SlotClient>>();
@@ -57,7 +57,7 @@ export class SlotClients {
     this.#journal = journal;
     this.queues = new SlotQueues(journal, this.all);
     this.subscriptions = new SlotSubscriptions(journal);
-    this.uses = new SlotPacketUses(journal);
+    this.packetIdUses = new SlotPacketUses(journal);
   }
 
   /** Wall time of the next will or session expiry. */
@@ -85,13 +85,13 @@ export class SlotClients {
       } else journal.write(keyPrefixes.subscription + key, undefined);
     });
     yield* this.queues.load(records, messages);
-    yield* this.uses.load(records, (clientId) => this.all.get(clientId)?.record.isStored === true);
+    yield* this.packetIdUses.load(records, (clientId) => this.all.get(clientId)?.record.isStored === true);
     // The route tells the brokers which filters this slot needs messages for.
     if (!records.hasOnly(keyPrefixes.retained)) this.subscriptions.invalidateRoute();
     for (const { job } of journal.waitingJobs) {
-      this.#checkWill(job);
+      this.#disconnectIfWillIsLate(job);
       // The time slice of the load is used up.
-      if (records.isFull()) yield;
+      if (records.isSliceUsedUp()) yield;
     }
   }
 
@@ -103,7 +103,7 @@ export class SlotClients {
    * client looks offline, so it must reconnect and publish "online" again. A new connection normally waits for pending
    * wills, so this happens only when the two sides of a partition are merged.
    */
-  #checkWill(job: Job): void {
+  #disconnectIfWillIsLate(job: Job): void {
     if (job.kind !== 'publish' || job.willId === undefined) return;
     const client = this.all.get(findEndedClient(job) ?? '');
     if (client === undefined) return;
@@ -142,7 +142,7 @@ export class SlotClients {
     if (client === undefined) return done(code ?? codes.unavailable);
     const { isPresent, isStored } = client.record;
     const subscriptions = [...(client.session?.subscriptions.values() ?? [])];
-    const uses = isStored ? this.uses.open(command.clientId, command.connection.id) : undefined;
+    const uses = isStored ? this.packetIdUses.open(command.clientId, command.connection.id) : undefined;
     return { kind: 'opened', isPresent, isStored, subscriptions, ...(uses && { uses }) };
   }
 
@@ -154,7 +154,7 @@ export class SlotClients {
     // but that node may have failed, so it is checked here too.
     if (this.#journal.host.isWillRevoked?.(client.clientId, client.record) === true) this.dropWill(client);
     this.subscriptions.onConnection(client);
-    this.#expire(client);
+    this.#applyDeadlines(client);
   }
 
   /** Ends the connection, if there is one, and notifies its node. */
@@ -173,7 +173,7 @@ export class SlotClients {
     this.#adjustCounts(client, -1);
     client.holding?.close();
     this.all.delete(client.clientId);
-    this.uses.end(client.clientId);
+    this.packetIdUses.end(client.clientId);
     this.#journal.write(keyPrefixes.client + client.clientId, undefined);
   }
 
@@ -220,14 +220,14 @@ export class SlotClients {
       if (clients.size === 0) this.#byNode.delete(node);
       else if (isGone(node)) for (const client of clients) this.disconnect(client, 'lost');
     }
-    for (const [{ text }, client] of this.subscriptions.members) this.handOver(client, text);
+    for (const [{ text }, client] of this.subscriptions.members) this.redistributeShared(client, text);
     if (this.#journal.now < this.#dueAt) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
-    for (const client of this.all.values()) this.#expire(client);
+    for (const client of this.all.values()) this.#applyDeadlines(client);
   }
 
   /** Passes a disconnected member's messages of a shared subscription to other members, if one of them is connected. */
-  handOver({ clientId, record, session }: SlotClient, shared: string): void {
+  redistributeShared({ clientId, record, session }: SlotClient, shared: string): void {
     if (record.state === 'connected' || session === undefined || session.sentCount + session.queuedCount === 0) return;
     if (this.#journal.host.hasConnectedMember(shared, clientId)) this.#shareAll(session, (text) => text === shared);
   }
@@ -241,7 +241,7 @@ export class SlotClients {
    * Called when a connection has ended. Passes the messages of the groups that the client has left to their other
    * members, because it may no longer be allowed to read them.
    */
-  handOverLeft({ clientId, session }: SlotClient): void {
+  redistributeUnsubscribed({ clientId, session }: SlotClient): void {
     if (session === undefined || !this.#leftGroup.delete(session)) return;
     const { host } = this.#journal;
     this.#shareAll(session, (text) => !session.subscriptions.has(text) && host.hasMember(text, clientId));
@@ -264,9 +264,9 @@ export class SlotClients {
 
   /** Returns the reason code with which an `open` is refused, if any. */
   #findRefusal({ clientId, account, start, expiryMs }: OpenCommand): number | undefined {
-    const { counters, limits, users } = this.#journal.host;
+    const { counters, limits, quotaAccounting: users } = this.#journal.host;
     const existing = this.all.get(clientId);
-    if (existing !== undefined) this.#expire(existing);
+    if (existing !== undefined) this.#applyDeadlines(existing);
     const record = this.all.get(clientId)?.record;
     // `again` registers a connection that the slot has forgotten. It must not take over a newer one.
     if (start === 'again') return record === undefined ? undefined : codes.takenOver;
@@ -324,7 +324,7 @@ export class SlotClients {
   }
 
   /** Publishes the will of a disconnected client and ends its session if they are due, and otherwise schedules that. */
-  #expire(client: SlotClient): void {
+  #applyDeadlines(client: SlotClient): void {
     const { now, host } = this.#journal;
     const { state, leftAt, will, expiryMs, isStored } = client.record;
     if (state === 'connected') return;
@@ -367,7 +367,7 @@ export class SlotClients {
   }
 
   #add(clientId: string, record: ClientRecord): SlotClient {
-    const { users } = this.#journal.host;
+    const { quotaAccounting: users } = this.#journal.host;
     // A holding is the account to which the session's memory is charged.
     const holding = users?.usage.open(
       new SessionPayer(users, record.account, findTenant(clientId)),

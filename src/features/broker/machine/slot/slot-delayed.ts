@@ -70,8 +70,8 @@ export class SlotDelayed {
 
   constructor(journal: SlotJournal) {
     this.#journal = journal;
-    this.#holding = journal.host.users?.usage.open(delayedPayer, 'stored');
-    this.#charges = new RetainedCharges(journal.host.users);
+    this.#holding = journal.host.quotaAccounting?.usage.open(delayedPayer, 'stored');
+    this.#charges = new RetainedCharges(journal.host.quotaAccounting);
   }
 
   *load(records: readonly (readonly [string, Uint8Array])[], isSliceUsedUp: IsFull): Sliced<void> {
@@ -136,10 +136,10 @@ export class SlotDelayed {
     return first === undefined ? Number.POSITIVE_INFINITY : keyToTime(first.key);
   }
 
-  /** Publishes up to `tickMessagesMax` due messages. The rest follows on the next call. */
+  /** Publishes up to `messagesPerTickMax` due messages. The rest follows on the next call. */
   tick(): void {
     const journal = this.#journal;
-    for (let count = 0; count < tickMessagesMax && !journal.isBusy; count += 1) {
+    for (let count = 0; count < messagesPerTickMax && !journal.isBusy; count += 1) {
       const first = this.#records.findFirst('');
       if (first === undefined || keyToTime(first.key) > journal.now) return;
       // `dueNowMs` holds messages back while this node's clock is far ahead of the others.
@@ -215,7 +215,7 @@ function keyToTime(key: string): number {
  */
 const chargeBytesMin = 1024;
 const timeDigits = 15;
-const tickMessagesMax = 500;
+const messagesPerTickMax = 500;
 /**
  * The node limits the heap memory of each user. Most delayed messages do not record their user, so all of them are
  * charged to this pseudo user.

@@ -140,7 +140,7 @@ export class SlotGaps {
     for (const session of this.#sessions()) {
       for (const text of session.subscriptions.keys()) {
         this.onSubscribed(session.clientId, text);
-        if (loading.isFull(recordSteps)) yield;
+        if (loading.isSliceUsedUp(recordSteps)) yield;
       }
     }
     this.tick();
@@ -160,7 +160,7 @@ export class SlotGaps {
     const journal = this.#journal;
     const gap = this.#current;
     if (gap === undefined || !this.isBuffering || gap.kept.has(stored.id)) return;
-    if (this.#isAtLimit(this.state === 'waiting' ? overdraftFactor : 1)) {
+    if (this.#isAtLimit(this.state === 'waiting' ? overflowAllowanceFactor : 1)) {
       if (!gap.record.isFull) this.#save(gap, { isFull: true });
       this.tick();
       return;
@@ -219,7 +219,7 @@ export class SlotGaps {
     const { host, slot, now } = this.#journal;
     const gap =
       this.#current ??
-      this.#add(serialToText(host.nameJob(slot)), { nodes: [], since: now, waitsUntil: 0, isFull: false });
+      this.#add(serialToText(host.createJobId(slot)), { nodes: [], since: now, waitsUntil: 0, isFull: false });
     const { record } = gap;
     this.#save(gap, {
       nodes: [...new Set([...record.nodes, ...nodes])],
@@ -253,14 +253,14 @@ export class SlotGaps {
       }
       if (missed.length === 0) continue;
       const queued = new Set(Array.from(session.deliveries(), ({ stored }) => stored?.id));
-      returned.push({ session, missed, served, queued });
+      returned.push({ session, missed, alreadyServed: served, queuedIds: queued });
       if (isFull(1 + queued.size)) yield;
     }
     return returned;
   }
 
   /** Delivers the buffered messages of a gap to the subscriptions and recipients that a merge has restored. */
-  *#catchUp(gap: Gap, { messages, isFull }: Loading): Sliced<void> {
+  *#catchUp(gap: Gap, { messages, isSliceUsedUp: isFull }: Loading): Sliced<void> {
     const journal = this.#journal;
     const returned = yield* this.#findReturned(gap, isFull);
     this.hasReturnedMembers ||= returned.some(({ missed }) => missed.some(({ group }) => group !== undefined));
@@ -282,18 +282,18 @@ export class SlotGaps {
     gap: Gap,
     buffered: BufferedMessage,
     returned: readonly ReturnedSession[],
-    isFull: IsFull,
+    isSliceUsedUp: IsFull,
   ): Sliced<void> {
     for (const returnedSession of returned) {
       this.#deliverToSession(gap, buffered, returnedSession);
-      if (isFull(returnedSession.missed.length + returnedSession.served.length)) yield;
+      if (isSliceUsedUp(returnedSession.missed.length + returnedSession.alreadyServed.length)) yield;
     }
   }
 
   #deliverToSession(
     gap: Gap,
     { message, stored }: BufferedMessage,
-    { session, missed, served, queued }: ReturnedSession,
+    { session, missed, alreadyServed: served, queuedIds: queued }: ReturnedSession,
   ): void {
     const { queues } = this.#clients;
     const matches = ({ filter, noLocal }: Subscription): boolean =>
@@ -366,7 +366,7 @@ interface Loading {
   /** The stored messages by their ids. */
   readonly messages: ReadonlyMap<string, Uint8Array>;
   /** Counts steps of work, and returns true when the current time slice is used up. */
-  readonly isFull: IsFull;
+  readonly isSliceUsedUp: IsFull;
 }
 
 interface BufferedMessage {
@@ -379,12 +379,12 @@ interface ReturnedSession {
   readonly session: Session;
   readonly missed: readonly Subscription[];
   /** The session's subscriptions that received their messages during the gap. */
-  readonly served: readonly Subscription[];
+  readonly alreadyServed: readonly Subscription[];
   /**
    * The ids of the messages in the session's queue, so that none is queued twice. The previous owner may have queued a
    * message without confirming it, and the publisher's retry then went into the buffer.
    */
-  readonly queued: ReadonlySet<string | undefined>;
+  readonly queuedIds: ReadonlySet<string | undefined>;
 }
 
 function subscriptionKey(clientId: string, text: string): string {
@@ -414,4 +414,4 @@ const bufferedBytesMax = 16 * 1024 * 1024;
  * Factor by which the buffer may exceed its limits while publishers are held back. It makes room for messages in
  * flight, and for those that no client can resend.
  */
-const overdraftFactor = 4;
+const overflowAllowanceFactor = 4;

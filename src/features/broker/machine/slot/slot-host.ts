@@ -59,7 +59,7 @@ export interface SlotUsage {
  */
 export interface SlotHost {
   /** Quota accounting. If undefined, nothing is accounted. */
-  readonly users?: SlotUsage | undefined;
+  readonly quotaAccounting?: SlotUsage | undefined;
   readonly limits: SlotLimits;
   readonly counters: SlotCounters;
   /** One filter tree for all slots, so that a message is matched only once. */
@@ -72,7 +72,7 @@ export interface SlotHost {
   /** Total size of all changes so far. `applyCommands` measures its work by it. */
   writtenBytes: number;
   /** Returns a cluster-wide unique id for a job, which is stored work such as publishing a will. */
-  nameJob(slot: number): Serial;
+  createJobId(slot: number): Serial;
   /** True if replication is strict: a slot never has two owners, even in a network partition. */
   readonly isStrict?: () => boolean;
   /** True if the state store of a replica of the slot is full. */
@@ -86,7 +86,7 @@ export interface SlotHost {
    * Returns by how much the clock may have run ahead since `sinceMs`. Data from that time is deleted for its age only
    * if it is still old enough after subtracting that.
    */
-  readonly doubtMs?: (sinceMs: number) => number;
+  readonly clockUncertaintyMs?: (sinceMs: number) => number;
   /**
    * The time that decides whether a delayed message is due. It is the local time, unless the local clock is far ahead
    * of the other nodes.
@@ -105,9 +105,9 @@ export interface SlotHost {
   /** The known shared subscriptions for a topic. */
   findGroups(topic: string): readonly string[];
   /** Whether the shared subscription with the full filter `shared` has a member other than the given client id. */
-  hasMember(shared: string, except: string): boolean;
-  hasConnectedMember(shared: string, except: string): boolean;
-  chooseMember(shared: string, message: Message, except: string): SharedMember | undefined;
+  hasMember(shared: string, excludedClientId: string): boolean;
+  hasConnectedMember(shared: string, excludedClientId: string): boolean;
+  chooseMember(shared: string, message: Message, excludedClientId: string): SharedMember | undefined;
   /** Reports a dropped message. `clientId` is empty for a message that was buffered for missing sessions. */
   onDropped(why: DropReason, clientId: string, topic?: string): void;
   onRetainRefused(message: Message): void;

@@ -33,10 +33,14 @@ export interface SlotEffects {
   /** The changed records by key. `undefined` deletes a record. */
   readonly changes: Map<string, Uint8Array | undefined>;
   /**
-   * Notices to send. If `holdsBack` is set, it is a client id whose next connection must wait until the notice has
+   * Notices to send. If `delaysReconnectOf` is set, it is a client id whose next connection must wait until the notice has
    * arrived.
    */
-  readonly notices: { readonly node: string; readonly notice: Notice; readonly holdsBack?: string | undefined }[];
+  readonly notices: {
+    readonly node: string;
+    readonly notice: Notice;
+    readonly delaysReconnectOf?: string | undefined;
+  }[];
   readonly jobs: JobRecord[];
 }
 
@@ -63,7 +67,7 @@ export class SlotJournal {
   /** The highest number seen from each source. */
   readonly #progress = new Map<string, ProgressRecord>();
   /** The ids of the connections whose wills are unfinished jobs, by client id. */
-  readonly #wills = new Map<string, Set<string>>();
+  readonly #pendingWills = new Map<string, Set<string>>();
   #effects: SlotEffects | undefined;
   /** The last stamp that was issued. `#storedStamp` is the upper bound in the slot's record. */
   #stamp = 0;
@@ -121,8 +125,8 @@ export class SlotJournal {
       const value = decode(layout, bytes);
       if (value === undefined) this.host.onUnreadable(`the record "${cutForLog(key)}" of slot ${this.slot}`, '');
       else visit(value, key.slice(1));
-      // `isFull` counts steps of work, and returns true when the current time slice is used up.
-      if (records.isFull(recordSteps + key.length / 16)) yield;
+      // `isSliceUsedUp` counts steps of work, and returns true when the current time slice is used up.
+      if (records.isSliceUsedUp(recordSteps + key.length / 16)) yield;
     }
   }
 
@@ -135,10 +139,10 @@ export class SlotJournal {
   ): Sliced<void> {
     const all: (readonly [T, string])[] = [];
     yield* this.read(records, kind, layout, (value, key) => void all.push([value, key]));
-    const sorted = yield* sortInSlices(all, (left, right) => left[0].place - right[0].place, records.isFull);
+    const sorted = yield* sortInSlices(all, (left, right) => left[0].place - right[0].place, records.isSliceUsedUp);
     for (const [value, key] of sorted) {
       visit(value, key);
-      if (records.isFull(recordSteps / 2)) yield;
+      if (records.isSliceUsedUp(recordSteps / 2)) yield;
     }
   }
 
@@ -147,8 +151,8 @@ export class SlotJournal {
     this.#pendingEffects().changes.set(key, value);
   }
 
-  notify(node: string, notice: Notice, holdsBack?: string): void {
-    this.#pendingEffects().notices.push({ node, notice, holdsBack });
+  notify(node: string, notice: Notice, delaysReconnectOf?: string): void {
+    this.#pendingEffects().notices.push({ node, notice, delaysReconnectOf });
   }
 
   /**
@@ -173,7 +177,7 @@ export class SlotJournal {
    * knows it too.
    */
   awaitWills(clientId: string, { at }: ConnectionRecord): void {
-    for (const willId of this.#wills.get(clientId) ?? []) {
+    for (const willId of this.#pendingWills.get(clientId) ?? []) {
       this.#setProgress({ source: toWaitSource(willId), number: at });
     }
   }
@@ -184,7 +188,7 @@ export class SlotJournal {
   }
 
   addJob(job: Job): void {
-    const record = { serial: this.host.nameJob(this.slot), place: this.nextStamp(), job };
+    const record = { serial: this.host.createJobId(this.slot), place: this.nextStamp(), job };
     this.write(keyPrefixes.job + serialToText(record.serial), encode(recordLayouts.job, record));
     this.#scheduleJob(record);
   }
@@ -195,8 +199,8 @@ export class SlotJournal {
     this.write(keyPrefixes.job + serialToText(serial), undefined);
     if (job.kind !== 'publish' || job.willId === undefined) return;
     const clientId = findEndedClient(job) ?? '';
-    const wills = this.#wills.get(clientId);
-    if (wills?.delete(job.willId) === true && wills.size === 0) this.#wills.delete(clientId);
+    const wills = this.#pendingWills.get(clientId);
+    if (wills?.delete(job.willId) === true && wills.size === 0) this.#pendingWills.delete(clientId);
     this.#forgetProgress(toWaitSource(job.willId));
   }
 
@@ -205,7 +209,7 @@ export class SlotJournal {
    * then may it be removed.
    */
   isOver(sinceMs: number, endMs: number): boolean {
-    return endMs <= this.now && endMs <= this.now - (this.host.doubtMs?.(sinceMs) ?? 0);
+    return endMs <= this.now && endMs <= this.now - (this.host.clockUncertaintyMs?.(sinceMs) ?? 0);
   }
 
   /**
@@ -251,7 +255,7 @@ export class SlotJournal {
     this.#pendingEffects().jobs.push(record);
     if (job.kind !== 'publish' || job.willId === undefined) return;
     const clientId = findEndedClient(job) ?? '';
-    this.#wills.set(clientId, (this.#wills.get(clientId) ?? new Set<string>()).add(job.willId));
+    this.#pendingWills.set(clientId, (this.#pendingWills.get(clientId) ?? new Set<string>()).add(job.willId));
   }
 
   #pendingEffects(): SlotEffects {
@@ -326,7 +330,7 @@ export function findEndedClient(job: Job): string | undefined {
 }
 
 /** Returns the client id, if the job publishes a client's QoS 2 message. */
-export function findSender(job: Job): string | undefined {
+export function findQos2Sender(job: Job): string | undefined {
   return job.kind === 'publish' && job.willId === undefined ? findPublisher(job.message) : undefined;
 }
 

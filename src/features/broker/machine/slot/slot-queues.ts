@@ -116,8 +116,8 @@ export class SlotQueues implements SessionObserver {
     for (const [id, bytes] of stored) {
       const message = bytesToMessage(bytes, 0);
       if (message !== undefined) messages.set(id, { message, stored: { id, bytes } });
-      // `isFull` counts the work done, and is true when this time slice is used up.
-      if (records.isFull(recordSteps)) yield;
+      // `isSliceUsedUp` counts the work done, and is true when this time slice is used up.
+      if (records.isSliceUsedUp(recordSteps)) yield;
     }
     yield* journal.readInOrder(records, 'delivery', recordLayouts.delivery, (record, key) => {
       const found = messages.get(record.messageId);
@@ -130,7 +130,7 @@ export class SlotQueues implements SessionObserver {
     });
     for (const id of messages.keys()) {
       if (!this.#refCounts.has(id)) journal.write(keyPrefixes.message + id, undefined);
-      if (records.isFull()) yield;
+      if (records.isSliceUsedUp()) yield;
     }
     yield* journal.read(records, 'incoming', recordLayouts.incoming, ({ connection, packetIds }, clientId) => {
       const client = this.#clients.get(clientId);

@@ -19,20 +19,20 @@ export class SlotRecords {
    * Adds the given number of steps to the current time slice, and returns true when that slice is used up and the load
    * must yield. All code that loads the slot shares this budget.
    */
-  readonly isFull: IsFull;
+  readonly isSliceUsedUp: IsFull;
   readonly #byPrefix = new Map<string, Entry[]>();
 
-  private constructor(isFull: IsFull) {
-    this.isFull = isFull;
+  private constructor(isSliceUsedUp: IsFull) {
+    this.isSliceUsedUp = isSliceUsedUp;
   }
 
   /** Groups the records by kind. They MUST NOT change until this has finished. */
-  static *read(all: Iterable<Entry>, isFull: IsFull): Sliced<SlotRecords> {
-    const records = new SlotRecords(isFull);
+  static *read(all: Iterable<Entry>, isSliceUsedUp: IsFull): Sliced<SlotRecords> {
+    const records = new SlotRecords(isSliceUsedUp);
     for (const entry of all) {
       const prefix = entry[0].charAt(0);
       if (records.#byPrefix.get(prefix)?.push(entry) === undefined) records.#byPrefix.set(prefix, [entry]);
-      if (isFull()) yield;
+      if (isSliceUsedUp()) yield;
     }
     return records;
   }
@@ -52,7 +52,7 @@ export class SlotRecords {
     const values = new Map<string, Uint8Array>();
     for (const [key, value] of this.of(prefix)) {
       values.set(key.slice(1), value);
-      if (this.isFull()) yield;
+      if (this.isSliceUsedUp()) yield;
     }
     return values;
   }

@@ -43,8 +43,8 @@ export class SlotRetained {
 
   constructor(journal: SlotJournal) {
     this.#journal = journal;
-    this.#holding = journal.host.users?.usage.open(retainedPayer, 'stored');
-    this.#charges = new RetainedCharges(journal.host.users);
+    this.#holding = journal.host.quotaAccounting?.usage.open(retainedPayer, 'stored');
+    this.#charges = new RetainedCharges(journal.host.quotaAccounting);
   }
 
   /** Loads the stored records in time slices. `isFull` counts the work done, and is true when it is time to yield. */
@@ -70,10 +70,10 @@ export class SlotRetained {
 
   /**
    * Replaces the message of a topic, or removes it if the payload is empty. Returns an MQTT reason code. `isDuplicate`
-   * marks a command that was resent, which changes nothing. `refusable` is the serial (source and number) of the
+   * marks a command that was resent, which changes nothing. `serialIfRefusable` is the serial (source and number) of the
    * command if a full state store may refuse it, and otherwise `undefined`.
    */
-  set(bytes: Uint8Array, isDuplicate: boolean, refusable?: Serial): number {
+  set(bytes: Uint8Array, isDuplicate: boolean, serialIfRefusable?: Serial): number {
     const { host, now } = this.#journal;
     const message = bytesToMessage(bytes, 0);
     if (message === undefined) return codes.unspecified;
@@ -92,7 +92,9 @@ export class SlotRetained {
     }
     // Return `busy`, which withholds the acknowledgement. MQTT 3.1.1 has no negative acknowledgement, so with any other
     // refusal its client would believe that the message was stored.
-    if (refusable !== undefined && this.#mustWithhold(refusable, isDuplicate, value, oldValue)) return codes.busy;
+    if (serialIfRefusable !== undefined && this.#mustWithhold(serialIfRefusable, isDuplicate, value, oldValue)) {
+      return codes.busy;
+    }
     if (isDuplicate) return codes.success;
     if (oldValue !== undefined) this.#adjustCounters(oldValue, -1);
     this.#records.set({ key, value, expiresAt: message.expiresAt });

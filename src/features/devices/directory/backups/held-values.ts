@@ -45,7 +45,7 @@ interface NodeBackup {
 /**
  * Number of slots, the partitions of the device records, to which the values of a lost node are written concurrently.
  */
-const concurrentStoresMax = 32;
+const concurrentSlotWritesMax = 32;
 /** Time limit of `storeAll`. */
 const stopMsMax = 3000;
 /**
@@ -76,7 +76,7 @@ export class HeldValues {
   readonly #backupsByNode = new Map<string, NodeBackup>();
   /** Updates of nodes that are gone, and from before a crash of this node, until their records have them. */
   readonly #orphans = new Set<HeldUpdates>();
-  readonly #runningStores = new Set<Promise<unknown>>();
+  readonly #runningWrites = new Set<Promise<unknown>>();
   #isStopped = false;
 
   constructor(context: DirectoryContext, owners: Owners, saved: SavedValues, log: ValueLog) {
@@ -86,15 +86,23 @@ export class HeldValues {
     this.#saved = saved;
     this.#log = log;
     log.listNeeded = () => [...this.#orphans, ...Array.from(this.#backupsByNode.values(), ({ updates }) => updates)];
-    void this.#store(saved);
-    for (const updates of log.takeFound()) void this.#adopt({ updates });
+    void this.#writeToRecords(saved);
+    for (const updates of log.takeRecovered()) void this.#adopt({ updates });
   }
 
   /**
    * Holds the updates of a node. Resolves when they are synced to disk, unless `skipsSync` is set. If the disk fails it
    * rejects, but still holds them in memory.
    */
-  async hold({ node, epoch, news: updates, stored, round, endsEarlier, skipsSync }: BackupUpdates): Promise<void> {
+  async hold({
+    node,
+    epoch,
+    news: updates,
+    stored: storedNames,
+    round,
+    endsEarlier,
+    skipsSync,
+  }: BackupUpdates): Promise<void> {
     // Nothing more can be saved after the stop. This refusal makes the sender choose another backup.
     if (this.#isStopped) throw new ClusterError('unavailable', `node ${this.#context.self.name} stops`);
     const existing = this.#backupsByNode.get(node);
@@ -102,7 +110,7 @@ export class HeldValues {
     const held: NodeBackup =
       existing?.epoch === epoch ? existing : { epoch, updates: new HeldUpdates(this.wire), rounds: new Map() };
     this.#backupsByNode.set(node, held);
-    const dropped = stored.filter((name) => drop(held, name));
+    const dropped = storedNames.filter((name) => drop(held, name));
     held.updates.setEncoded(updates);
     for (const name of updates.names) held.rounds.set(name, round);
     if (endsEarlier) {
@@ -121,14 +129,14 @@ export class HeldValues {
   }
 
   /**
-   * Merges the values that this node has for a device. A name can be reused after its device was removed. `marks`,
+   * Merges the values that this node has for a device. A name can be reused after its device was removed. `removalInfo`,
    * which come from the device's record, serve to exclude the values of such an earlier device.
    */
-  activityOf(name: string, marks: DeviceMarks): Activity {
+  activityOf(name: string, removalInfo: DeviceMarks): Activity {
     const wallMs = this.#context.clock.wallMs();
     return this.#allSources
       .flatMap((source) => source.get(name) ?? [])
-      .filter((update) => judgeOrigin(update, marks, wallMs) === 'present')
+      .filter((update) => judgeOrigin(update, removalInfo, wallMs) === 'present')
       .reduce((sum, { activity = noActivity }) => mergeActivity(sum, activity), noActivity);
   }
 
@@ -156,9 +164,9 @@ export class HeldValues {
    * because afterwards the remaining nodes may be too few to store anything.
    */
   async storeAll(): Promise<void> {
-    for (const updates of this.#updatesOfOtherNodes) if (updates.size > 0) void this.#store(updates);
-    if (this.#runningStores.size > 0) {
-      await endsInTime(this.#context.clock, stopMsMax, Promise.all(this.#runningStores));
+    for (const updates of this.#updatesOfOtherNodes) if (updates.size > 0) void this.#writeToRecords(updates);
+    if (this.#runningWrites.size > 0) {
+      await endsInTime(this.#context.clock, stopMsMax, Promise.all(this.#runningWrites));
     }
   }
 
@@ -207,7 +215,7 @@ export class HeldValues {
   /** Makes updates orphans, and writes them to their records on behalf of their node. */
   async #adopt({ updates }: Pick<NodeBackup, 'updates'>): Promise<void> {
     this.#orphans.add(updates);
-    await this.#store(updates);
+    await this.#writeToRecords(updates);
     if (!this.#isStopped) this.#orphans.delete(updates);
   }
 
@@ -215,17 +223,19 @@ export class HeldValues {
    * Writes updates to their records. Values are merged by time, so it is harmless if their own node has stored them
    * too.
    */
-  async #store(source: PendingUpdates): Promise<void> {
+  async #writeToRecords(source: PendingUpdates): Promise<void> {
     const bySlot = new Map<number, string[]>();
     for (const name of source.keys()) {
       const slot = this.#owners.slotOf(name);
       if (bySlot.get(slot)?.push(name) === undefined) bySlot.set(slot, [name]);
     }
     const queue = [...bySlot];
-    const storing = Promise.all(Array.from({ length: concurrentStoresMax }, () => this.#storeFrom(source, queue)));
-    this.#runningStores.add(storing);
+    const storing = Promise.all(
+      Array.from({ length: concurrentSlotWritesMax }, () => this.#writeQueuedSlots(source, queue)),
+    );
+    this.#runningWrites.add(storing);
     await storing;
-    this.#runningStores.delete(storing);
+    this.#runningWrites.delete(storing);
   }
 
   #onStored(source: PendingUpdates, updates: readonly DirectoryUpdate[]): void {
@@ -235,7 +245,7 @@ export class HeldValues {
   }
 
   /** Works through the queue of slots. A slot that fails moves to the end, so that it blocks no other. */
-  async #storeFrom(source: PendingUpdates, queue: [slot: number, names: string[]][]): Promise<void> {
+  async #writeQueuedSlots(source: PendingUpdates, queue: [slot: number, names: string[]][]): Promise<void> {
     const { throttle, clock } = this.#context;
     for (let next = queue.shift(); next !== undefined && !this.#isStopped; next = queue.shift()) {
       const [slot, names] = next;

@@ -27,13 +27,13 @@ const earlierBytesMax = 128 * 1024;
 
 /**
  * Returns the values of earlier parts that `next` does not replace. Beyond the size limit the oldest parts are dropped,
- * and `isCut` is true.
+ * and `hasDroppedParts` is true.
  */
 export function findNeededParts(
   earlier: readonly SavedPart[],
   next: SavedPart,
   wire: Pick<DirectoryWire, 'encode'>,
-): { readonly parts: readonly SavedPart[]; readonly isCut: boolean } {
+): { readonly parts: readonly SavedPart[]; readonly hasDroppedParts: boolean } {
   const newest = new Map(next.activity?.values.map((value) => [value[0], value]));
   const isReplaced = (value: LastValue): boolean => {
     const later = newest.get(value[0]);
@@ -56,5 +56,5 @@ export function findNeededParts(
     if (bytes > earlierBytesMax) break;
     parts.push(needed);
   }
-  return { parts: parts.toReversed(), isCut: bytes > earlierBytesMax };
+  return { parts: parts.toReversed(), hasDroppedParts: bytes > earlierBytesMax };
 }

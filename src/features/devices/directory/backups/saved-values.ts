@@ -61,7 +61,7 @@ export class SavedValues {
       await throttle.awaitTurn(0.1);
       await this.#store.ready();
       const next = { claim, activity, since, savedMs: savedMs ?? clock.wallMs() };
-      const { parts, isCut } = findNeededParts(this.#partsOf(name), next, this.#wire);
+      const { parts, hasDroppedParts: isCut } = findNeededParts(this.#partsOf(name), next, this.#wire);
       if (isCut) {
         count('dropped');
         truncatedNames.push(name);

@@ -61,11 +61,11 @@ type Changes = Pick<BackupUpdates<readonly DirectoryUpdate[]>, 'news' | 'stored'
 
 /**
  * The calls that a round makes to each backup: their number, and `get`, which returns the content of one by its index.
- * With `isWhole`, they contain everything that the backup must hold, and not only the changes.
+ * With `hasAllValues`, they contain everything that the backup must hold, and not only the changes.
  */
 interface Batches {
   readonly calls: number;
-  readonly isWhole: boolean;
+  readonly hasAllValues: boolean;
   readonly get: (at: number) => Changes;
 }
 
@@ -86,7 +86,7 @@ interface Request extends Backup {
  * records if this node is lost. The values are logged on the disks of two nodes, because a crash can corrupt the files
  * of one. Many reports share each message and each disk sync. See docs/decisions/0124-latest-values-in-a-log.md.
  *
- * The outbox, which buffers the writes to the records, calls `cover` for each report. Changes are sent in rounds: a
+ * The outbox, which buffers the writes to the records, calls `replicate` for each report. Changes are sent in rounds: a
  * round is scheduled (`#nextRoundResult`), becomes due with the node's next batch of reports (`#isDue`), and is then
  * sent (`#isSending`). If a backup fails, the round makes another attempt with other nodes.
  *
@@ -120,7 +120,7 @@ export class ValueBackups {
    */
   readonly #possibleBackups = new Map<string, string>();
   /** Numbers the attempts, so that a backup can tell new updates from those of earlier attempts. */
-  #round = 0;
+  #attempt = 0;
   /**
    * Timeout before another node is tried. It grows when responses are slow: a new backup must be sent all values, so
    * switching backups would make things worse if the whole cluster is overloaded.
@@ -128,7 +128,7 @@ export class ValueBackups {
   readonly #timeout: AdaptiveTimeout;
   #isRetryPlanned = false;
   /** The devices whose updates the backups hold. */
-  readonly #sent = new Set<string>();
+  readonly #backedUpDevices = new Set<string>();
   /** The devices that have changed since the last round began. */
   #changed = new Set<string>();
   /** The result of the next round, if one is scheduled. */
@@ -166,19 +166,19 @@ export class ValueBackups {
    * Replicates the current values of a device. Resolves with true once they would survive the loss of this node and a
    * power cut, and with false if no backup has responded. With `lingers`, they may wait for a larger batch.
    */
-  cover(name: string, lingers = false): Promise<boolean> {
+  replicate(name: string, lingers = false): Promise<boolean> {
     this.#changed.add(name);
     return this.#scheduleRound(lingers);
   }
 
   /** Lets the backups drop a device, because its record is up to date or the device is gone. */
   release(name: string, lingers = false): void {
-    if (this.#sent.has(name) || this.#isSending) void this.cover(name, lingers);
+    if (this.#backedUpDevices.has(name) || this.#isSending) void this.replicate(name, lingers);
   }
 
   onMembersChanged(): void {
     this.held.onMembersChanged();
-    if (this.#sent.size > 0) void this.#scheduleRound();
+    if (this.#backedUpDevices.size > 0) void this.#scheduleRound();
   }
 
   /**
@@ -269,7 +269,7 @@ export class ValueBackups {
     while (!this.#isStopped) {
       const requests = this.#choose(failed).map(({ node, skipsSync }) => ({ node, skipsSync, timeoutMs }));
       const nodes = requests.map(({ node }) => node);
-      this.#round += 1;
+      this.#attempt += 1;
       if (nodes.length === 0) break;
       const backups = nodes.map((node) => this.#toNameAndEpoch(node));
       // A backup needs all values if it is new, or if it must now sync and has not synced the earlier ones.
@@ -277,7 +277,7 @@ export class ValueBackups {
         ({ node, skipsSync }) =>
           !(skipsSync ? this.#currentBackups : this.#synced).includes(this.#toNameAndEpoch(node)),
       );
-      const names = [...(needsAllValues ? new Set([...this.#sent, ...changed]) : changed)];
+      const names = [...(needsAllValues ? new Set([...this.#backedUpDevices, ...changed]) : changed)];
       const calls = Math.max(Math.ceil(names.length / devicesPerBatch), needsAllValues ? 1 : 0);
       const collect = (at: number): Changes =>
         this.#collect(names.slice(at * devicesPerBatch, (at + 1) * devicesPerBatch));
@@ -286,7 +286,7 @@ export class ValueBackups {
       let first: Changes | undefined;
       const batches = {
         calls,
-        isWhole: needsAllValues,
+        hasAllValues: needsAllValues,
         get: (at: number) => (at === 0 ? (first ??= collect(0)) : collect(at)),
       };
       const succeeded = await Promise.all(requests.map((request) => this.#sendTo(request, batches)));
@@ -302,19 +302,21 @@ export class ValueBackups {
 
   /** Notifies the nodes that are no longer backups to drop what they hold. No report waits for this. */
   #dismissOthers(): void {
-    for (const [name, node] of this.#possibleBackups) {
-      if (this.#currentBackups.includes(name)) continue;
-      this.#possibleBackups.delete(name);
-      if (this.#context.members.has(node) && name === this.#toNameAndEpoch(node)) void this.#dismiss(name, node);
+    for (const [nameAndEpoch, node] of this.#possibleBackups) {
+      if (this.#currentBackups.includes(nameAndEpoch)) continue;
+      this.#possibleBackups.delete(nameAndEpoch);
+      if (this.#context.members.has(node) && nameAndEpoch === this.#toNameAndEpoch(node)) {
+        void this.#dismiss(nameAndEpoch, node);
+      }
     }
   }
 
-  async #dismiss(name: string, node: string): Promise<void> {
+  async #dismiss(nameAndEpoch: string, node: string): Promise<void> {
     try {
       await this.#call({ node, skipsSync: true, timeoutMs: responseTimeoutMs }, { news: [], stored: [] }, true);
     } catch (error) {
       reportRetry(this.#context, error);
-      this.#possibleBackups.set(name, node);
+      this.#possibleBackups.set(nameAndEpoch, node);
       this.#retrySoon();
     }
   }
@@ -336,7 +338,7 @@ export class ValueBackups {
   #call({ node, skipsSync, timeoutMs }: Request, updates: Changes, endsEarlier: boolean): Promise<void> {
     const { self, clock } = this.#context;
     const { news, stored } = updates;
-    const message = { node: self.name, epoch: self.epoch, news, stored, round: this.#round, endsEarlier, skipsSync };
+    const message = { node: self.name, epoch: self.epoch, news, stored, round: this.#attempt, endsEarlier, skipsSync };
     const isEarlierRelease = this.#rpc
       .instances(backupContract)
       .some((one) => one.node === node && !('holdEncoded' in one.service.methods));
@@ -346,7 +348,7 @@ export class ValueBackups {
     return within(clock, timeoutMs, this.held.hold(encoded), 'no sync of latest values');
   }
 
-  async #sendTo(request: Request, { calls, isWhole, get }: Batches): Promise<boolean> {
+  async #sendTo(request: Request, { calls, hasAllValues: isWhole, get }: Batches): Promise<boolean> {
     const { clock } = this.#context;
     const { node, skipsSync } = request;
     this.#possibleBackups.set(this.#toNameAndEpoch(node), node);
@@ -373,10 +375,10 @@ export class ValueBackups {
       const found = this.#unstored.findUnstored(name);
       if (found === undefined) {
         stored.push(name);
-        this.#sent.delete(name);
+        this.#backedUpDevices.delete(name);
       } else {
         updates.push(found);
-        this.#sent.add(name);
+        this.#backedUpDevices.add(name);
       }
     }
     return { news: updates, stored };

@@ -41,8 +41,8 @@ export class ValueLog {
   /** The sets of updates that the replay at startup has recovered, by id. */
   readonly #recovered = new Map<number, HeldUpdates>();
   /** The id by which the log refers to each set of updates. */
-  readonly #sourceIds = new WeakMap<HeldUpdates, number>();
-  #lastSource = 0;
+  readonly #setIds = new WeakMap<HeldUpdates, number>();
+  #lastSetId = 0;
   #isCompacting = false;
 
   private constructor(context: DirectoryContext, logs: Logs, log: Log, wire: DirectoryWire) {
@@ -77,7 +77,7 @@ export class ValueLog {
    * Hands over the updates recovered at startup, oldest first. From then on they stay in the log only through
    * `listNeeded`. A second call returns nothing.
    */
-  takeFound(): readonly HeldUpdates[] {
+  takeRecovered(): readonly HeldUpdates[] {
     const recovered = [...this.#recovered.values()];
     this.#recovered.clear();
     if (recovered.length > 0) this.#scheduleCompaction();
@@ -90,15 +90,15 @@ export class ValueLog {
    * second. Rejects like `Log.append` and `Log.stored`.
    */
   async add(
-    changed: HeldUpdates,
+    updateSet: HeldUpdates,
     dropped: readonly string[],
     updates: Uint8Array,
     durability: Durability = 'synced',
   ): Promise<void> {
-    let source = this.#sourceIds.get(changed);
-    if (source === undefined) this.#sourceIds.set(changed, (source = this.#lastSource += 1));
+    let setId = this.#setIds.get(updateSet);
+    if (setId === undefined) this.#setIds.set(updateSet, (setId = this.#lastSetId += 1));
     this.#scheduleCompaction();
-    await this.#append([source, dropped, updates], durability);
+    await this.#append([setId, dropped, updates], durability);
   }
 
   /** Closes the log, and deletes it unless `isNeeded`. Never rejects. */
@@ -124,11 +124,11 @@ export class ValueLog {
       if (cursor.topic !== format) {
         throw new ClusterError('incompatible', `the log ${logName} has format ${cursor.topic}: update this node`);
       }
-      const [source, dropped, updates] = this.wire.decode<Change>(cursor.value);
-      const recovered: HeldUpdates = this.#recovered.get(source) ?? new HeldUpdates(this.wire);
-      this.#recovered.set(source, recovered);
-      this.#sourceIds.set(recovered, source);
-      this.#lastSource = Math.max(this.#lastSource, source);
+      const [setId, dropped, updates] = this.wire.decode<Change>(cursor.value);
+      const recovered: HeldUpdates = this.#recovered.get(setId) ?? new HeldUpdates(this.wire);
+      this.#recovered.set(setId, recovered);
+      this.#setIds.set(recovered, setId);
+      this.#lastSetId = Math.max(this.#lastSetId, setId);
       for (const name of dropped) recovered.delete(name);
       for (const one of this.wire.decode<readonly DirectoryUpdate[]>(updates)) {
         recovered.set({ ...one, savedMs: one.savedMs ?? cursor.timeMs });

@@ -10,7 +10,7 @@ import { findIndexAfter } from './sorted-names.js';
  * A search also sorts slots and caches their names for later searches. Sorting takes several times as long as scanning,
  * so one search sorts only one in this many slots.
  */
-const sortingSearches = 16;
+const slotsPerSortedSlot = 16;
 /** Number of names whose sorting costs 1 in the directory's CPU budget, which is the work on one typical device. */
 const sortedPerDevice = 64;
 /** Looking up a record by name costs as much as scanning this many records. */
@@ -49,7 +49,7 @@ export class NameSearch {
     const { names } = this.#records;
     const sieve = this.#sieve;
     const smallest = new FirstNames(after, sieve.prefix, count);
-    let sortsLeft = Math.ceil(this.#tokens.size / sortingSearches);
+    let sortsLeft = Math.ceil(this.#tokens.size / slotsPerSortedSlot);
     for (const slot of this.#tokens.keys()) {
       if (sieve.shouldYield) await this.#throttle.awaitTurn(sieve.takeWork());
       if (!this.#isStillOwned(slot)) continue;
@@ -77,24 +77,24 @@ export class NameSearch {
     return this.#sieve.needsRecords && lookUpCost * (to - from) > sorted.length ? undefined : sorted.slice(from, to);
   }
 
-  async #scanSlot(slot: number, first: FirstNames): Promise<void> {
+  async #scanSlot(slot: number, smallest: FirstNames): Promise<void> {
     const sieve = this.#sieve;
     const isCurrent = this.#hasCurrentDesiredState(slot);
     const visit = (name: string, value: ValuePlace): boolean => {
-      if (!first.isInRange(name)) sieve.skipName();
-      else if (sieve.passesName(name) && sieve.passesRecord(name, value, isCurrent)) this.#add(first, name);
+      if (!smallest.isInRange(name)) sieve.skipName();
+      else if (sieve.passesName(name) && sieve.passesRecord(name, value, isCurrent)) this.#add(smallest, name);
       return sieve.shouldYield;
     };
     // The iterator calls `visit` for each record, and yields only when that returns true.
     for (const _ of this.#records.role.records(slot, visit)) if (!(await this.#pause(slot))) return;
   }
 
-  async #lookUp(slot: number, names: readonly string[], first: FirstNames): Promise<void> {
+  async #lookUp(slot: number, names: readonly string[], smallest: FirstNames): Promise<void> {
     const sieve = this.#sieve;
     const isCurrent = this.#hasCurrentDesiredState(slot);
     for (const name of names) {
-      if (!first.isInRange(name)) return;
-      if (sieve.passesName(name) && this.#passesRecord(name, isCurrent)) this.#add(first, name);
+      if (!smallest.isInRange(name)) return;
+      if (sieve.passesName(name) && this.#passesRecord(name, isCurrent)) this.#add(smallest, name);
       if (sieve.shouldYield && !(await this.#pause(slot))) return;
     }
   }
@@ -105,8 +105,8 @@ export class NameSearch {
     return block !== undefined && this.#sieve.passesRecord(name, { block, start: 0, length: block.length }, isCurrent);
   }
 
-  #add(first: FirstNames, name: string): void {
-    first.add(name);
+  #add(smallest: FirstNames, name: string): void {
+    smallest.add(name);
     this.#sieve.addWork(1 / sortedPerDevice);
   }
 

@@ -31,8 +31,8 @@ const irregularLetter = /[ik\p{Mn}\p{Cs}]|(?![a-z])\p{Cased}/u;
 
 /** A byte string to search for, with its Boyer-Moore-Horspool shift table. */
 interface BytePattern {
-  readonly text: Uint8Array;
-  readonly steps: Uint8Array;
+  readonly needle: Uint8Array;
+  readonly shifts: Uint8Array;
   /** Bits that are set in each byte before it is compared, to ignore letter case. */
   readonly mask: number;
 }
@@ -106,15 +106,17 @@ export class RecordSieve {
 
   /**
    * Returns false if the encoded record certainly does not match. The stored status of the desired state may be
-   * outdated, so it is checked only with `isCurrent`.
+   * outdated, so it is checked only with `isDesiredStateCurrent`.
    */
-  passesRecord(name: string, bytes: ValuePlace, isCurrent: boolean): boolean {
+  passesRecord(name: string, bytes: ValuePlace, isDesiredStateCurrent: boolean): boolean {
     if (!this.needsRecords) return true;
     const state = this.#state;
     // A header without a state cannot rule the record out.
     if (state !== undefined && (readState(bytes.block, bytes.start) ?? state) !== state) return false;
     if (bytes.length * (1 + this.#requiredValues.length + this.#scopeValues.length) > searchedBytesMax) return true;
-    if (isCurrent && this.#desiredPattern !== undefined && !this.#contains(bytes, this.#desiredPattern)) return false;
+    if (isDesiredStateCurrent && this.#desiredPattern !== undefined && !this.#contains(bytes, this.#desiredPattern)) {
+      return false;
+    }
     for (const value of this.#requiredValues) if (!this.#contains(bytes, value)) return false;
     return this.#passesSearch(name, bytes) && this.#passesScope(name, bytes);
   }
@@ -156,7 +158,7 @@ export class RecordSieve {
   }
 
   /** Boyer-Moore-Horspool search, which reads only a few bytes of a record. */
-  #contains({ block: bytes, start, length }: ValuePlace, { text, steps, mask }: BytePattern): boolean {
+  #contains({ block: bytes, start, length }: ValuePlace, { needle: text, shifts: steps, mask }: BytePattern): boolean {
     const last = text.length - 1;
     if (last < 0) return true;
     const lastByte = text[last];
@@ -210,5 +212,5 @@ function bytesToPattern(bytes: Uint8Array, mask: number): BytePattern {
   const text = bytes.subarray(-patternBytesMax).map((byte) => byte | mask);
   const steps = new Uint8Array(256).fill(text.length);
   for (const [at, byte] of text.subarray(0, -1).entries()) steps[byte] = text.length - 1 - at;
-  return { text, steps, mask };
+  return { needle: text, shifts: steps, mask };
 }

@@ -6,7 +6,7 @@ import { dueNowMs } from '../../../../base/time/cautious-time.js';
 import type { DeviceCommandOutcome } from '../../api.js';
 import { canBeQueued, failure } from '../command-outcome.js';
 import type { CommandSender } from '../command-sender.js';
-import { endedMax, type QueuedCommand } from '../device-record.js';
+import { storedOutcomesMax, type QueuedCommand } from '../device-record.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import { beginNote } from '../note-command.js';
 import type { OwnedRecords } from '../owned-records.js';
@@ -32,9 +32,9 @@ const cancelled = failure('cancelled', 'the command was cancelled before it was 
 interface Delivery {
   isRunning: boolean;
   /** True if the record has changed while a step was running. */
-  isDue: boolean;
+  needsAnotherStep: boolean;
   unsentAttempts: number;
-  cancel?: CancelTimer;
+  cancelTimer?: CancelTimer;
 }
 
 /**
@@ -61,25 +61,25 @@ export class CommandQueue {
   }
 
   /** Queues a command. Idempotent for the same id. */
-  async keep(name: string, command: QueuedCommand): Promise<undefined> {
+  async enqueue(name: string, command: QueuedCommand): Promise<undefined> {
     const before = this.#records.read(name);
-    const { kept = [], ended = [] } = before;
-    if (kept.some(({ id }) => id === command.id) || ended.some(([id]) => id === command.id)) return;
+    const { kept: queue = [], ended: outcomes = [] } = before;
+    if (queue.some(({ id }) => id === command.id) || outcomes.some(([id]) => id === command.id)) return;
     if (this.#sizeOf(command) > bytesMax) {
       throw new ClusterError('too-large', `a kept command has at most ${bytesMax} bytes`);
     }
     // A replaced command stays in the queue until the delivery loop removes it. The queue can thus briefly be longer
     // than its number of distinct names, so its length has a limit too.
-    if (new Set([...kept, command].map((one) => one.name)).size > queuedMax || kept.length >= 4 * queuedMax) {
-      throw new ClusterError('overloaded', `${kept.length} commands are kept for device ${name} already`);
+    if (new Set([...queue, command].map((one) => one.name)).size > queuedMax || queue.length >= 4 * queuedMax) {
+      throw new ClusterError('overloaded', `${queue.length} commands are kept for device ${name} already`);
     }
-    const replaced = kept.findLast((one) => one.name === command.name);
+    const replaced = queue.findLast((one) => one.name === command.name);
     const findGrowth = (): number =>
       this.#sizeOf(command) + failureBytes - this.#sizeOf(replaced && this.#unpack(replaced));
     // Throws if memory is short.
     throwRefusal(this.#records.findRefusal(name, 'asked', findGrowth));
     this.#context.count('kept');
-    await this.#records.write([{ name, before, after: { ...before, kept: [...kept, command] } }]);
+    await this.#records.write([{ name, before, after: { ...before, kept: [...queue, command] } }]);
     this.wake(name);
   }
 
@@ -89,32 +89,32 @@ export class CommandQueue {
     if (command === undefined) return;
     // Also let it expire (`untilMs: 0`), because an owner of an earlier release does not know `isCancelled`.
     if (command.isSending === true) await this.#updateCommand(name, command, { isCancelled: true, untilMs: 0 });
-    else await this.#end(name, command, cancelled);
+    else await this.#finishCommand(name, command, cancelled);
     this.wake(name);
   }
 
   /** Rechecks the queue of a device, because something may have changed. */
   wake(name: string): void {
-    const delivery = this.#deliveries.get(name) ?? { isRunning: false, isDue: false, unsentAttempts: 0 };
+    const delivery = this.#deliveries.get(name) ?? { isRunning: false, needsAnotherStep: false, unsentAttempts: 0 };
     this.#deliveries.set(name, delivery);
-    delivery.isDue = true;
+    delivery.needsAnotherStep = true;
     delivery.unsentAttempts = 0;
     if (!delivery.isRunning) void this.#run(name, delivery);
   }
 
   stop(): void {
     this.#isStopped = true;
-    for (const { cancel } of this.#deliveries.values()) cancel?.();
+    for (const { cancelTimer: cancel } of this.#deliveries.values()) cancel?.();
   }
 
   async #run(name: string, delivery: Delivery): Promise<void> {
     const { clock, throttle } = this.#context;
-    delivery.cancel?.();
+    delivery.cancelTimer?.();
     delivery.isRunning = true;
     let delayMs: number | undefined = 0;
-    while (delayMs === 0 || delivery.isDue) {
+    while (delayMs === 0 || delivery.needsAnotherStep) {
       await throttle.awaitTurn(1 + this.#records.weigh(name));
-      delivery.isDue = false;
+      delivery.needsAnotherStep = false;
       delayMs = await this.#step(name, delivery).catch((error: unknown) => {
         reportRetry(this.#context, error);
         return 1000;
@@ -122,29 +122,29 @@ export class CommandQueue {
     }
     delivery.isRunning = false;
     if (delayMs === undefined || this.#isStopped) this.#deliveries.delete(name);
-    else delivery.cancel = clock.setTimer(after(clock.now(), delayMs), () => void this.#run(name, delivery));
+    else delivery.cancelTimer = clock.setTimer(after(clock.now(), delayMs), () => void this.#run(name, delivery));
   }
 
   /** Ends or sends one command. Returns the delay until the next step, or `undefined` if nothing is left to do. */
   async #step(name: string, delivery: Delivery): Promise<number | undefined> {
     if (this.#isStopped || !this.#records.role.owns(name)) return undefined;
-    const { kept = [], claim } = this.#records.read(name);
+    const { kept: queue = [], claim: connection } = this.#records.read(name);
     const nowMs = dueNowMs(this.#context.clock);
-    const [first] = kept;
+    const [first] = queue;
     if (first === undefined) return undefined;
-    for (const command of kept) {
-      const outcome = findFailure(command, kept, nowMs);
-      if (outcome !== undefined) return this.#end(name, command, outcome);
+    for (const command of queue) {
+      const outcome = findFailure(command, queue, nowMs);
+      if (outcome !== undefined) return this.#finishCommand(name, command, outcome);
     }
     // Check again when the next command expires, and at least once an hour.
-    const expiryMs = Math.min(3_600_000, ...kept.map(({ untilMs }) => untilMs - nowMs));
-    if (claim?.session === undefined || claim.state !== 'online') return expiryMs;
+    const expiryMs = Math.min(3_600_000, ...queue.map(({ untilMs }) => untilMs - nowMs));
+    if (connection?.session === undefined || connection.state !== 'online') return expiryMs;
     await this.#updateCommand(name, first, { isSending: true });
-    const outcome = await this.#sender.send(name, claim, this.#unpack(first));
+    const outcome = await this.#sender.send(name, connection, this.#unpack(first));
     // Wait for the CPU budget, because many devices can reply or fail in one turn.
     const weight = this.#records.weigh(name);
     if (weight > 0) await this.#context.throttle.awaitTurn(weight);
-    if (!canBeQueued(outcome)) return this.#end(name, first, outcome);
+    if (!canBeQueued(outcome)) return this.#finishCommand(name, first, outcome);
     // Retry, because a device often reports before it subscribes to its commands.
     await this.#updateCommand(name, first, { isSending: false });
     const pauseMs = retryDelayMs(backoff, delivery.unsentAttempts, this.#context.random);
@@ -165,12 +165,12 @@ export class CommandQueue {
    * Removes a command from the queue, and stores and publishes its outcome. Resolves with 0, the delay until the next
    * step.
    */
-  async #end(name: string, ending: QueuedCommand, outcome: DeviceCommandOutcome): Promise<0> {
+  async #finishCommand(name: string, ending: QueuedCommand, outcome: DeviceCommandOutcome): Promise<0> {
     const { id, name: command, input } = this.#unpack(ending);
     const before = this.#records.read(name);
     const queued = before.kept?.filter((one) => one.id !== id);
     const stored = this.#toStoredOutcome(name, input, outcome);
-    const ended = [...(before.ended ?? []), [id, stored] as const].slice(-endedMax);
+    const ended = [...(before.ended ?? []), [id, stored] as const].slice(-storedOutcomesMax);
     await this.#records.write([{ name, before, after: { ...before, kept: queued, ended } }]);
     this.#records.announce(name, 'command-result', { id, command, ...outcome });
     beginNote(this.#context, name, { name: command, input, id })?.(outcome);

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../../base/errors.js';
 import type { Secrets } from '../../../../base/secrets.js';
 import { bytesToHex } from '../../../../io/storage/machine/log-id.js';
-import { changeSecrets, findEnrolRefusal, type SecretChange } from '../../machine/secret-notes.js';
+import { changeSecrets, findProvisioningRefusal, type SecretChange } from '../../machine/secret-notes.js';
 import type { DeviceRecord } from '../device-record.js';
 import type { Owners } from '../directory-calls.js';
 import type { DirectoryContext } from '../directory-context.js';
@@ -14,7 +14,7 @@ export interface SecretChangesDeps {
   readonly owners: Owners;
   readonly holders: Holders;
   readonly secrets: Secrets;
-  readonly held: HeldDevices;
+  readonly localDevices: HeldDevices;
   /** Creates an empty entry for a device. Resolves with false if its tenant is at its device limit. */
   readonly register: (name: string) => Promise<boolean>;
 }
@@ -44,7 +44,7 @@ export class SecretChanges {
 
   async findEligibility(device: string): Promise<Eligibility> {
     const { entry, claim } = await this.#read(device);
-    const why = findEnrolRefusal({ entry, claim });
+    const why = findProvisioningRefusal({ entry, claim });
     if (why !== undefined) return { why };
     return entry === undefined ? 'unknown' : 'registered';
   }
@@ -54,7 +54,7 @@ export class SecretChanges {
    * Rejects with `unauthorized` if the device has already used a secret, and with `overloaded` if its tenant is full.
    */
   async issue(device: string, name: string, isUnknown: boolean): Promise<string> {
-    const { context, register, held } = this.#deps;
+    const { context, register, localDevices: held } = this.#deps;
     if (isUnknown && !(await register(device))) {
       throw new ClusterError('overloaded', 'its tenant cannot have more devices');
     }
@@ -67,7 +67,7 @@ export class SecretChanges {
 
   /** Rotates a secret, and resolves with the expiry time of the old one. Rejects with `not-found` or `conflict`. */
   async rotate(device: string, name: string, secret: string, overlapMs: number): Promise<number> {
-    const { context, holders, held } = this.#deps;
+    const { context, holders, localDevices: held } = this.#deps;
     const { entry, entryRevision = 0 } = await this.#read(device);
     if (!Object.hasOwn(entry?.secrets ?? {}, name)) {
       throw new ClusterError('not-found', `device ${device} has no secret ${name}: give it one with device put`);

@@ -116,7 +116,7 @@ export class ComponentContext {
   }
 
   /** Counts and logs a refusal or failure. */
-  report(refusal: Refusal, remote: string, reason: string): void {
+  reportRefusal(refusal: Refusal, remote: string, reason: string): void {
     this.counters[refusal] += 1;
     this.#log.warn(logMessages[refusal], { remote, reason });
   }
@@ -131,7 +131,7 @@ export class ComponentContext {
   /** Whether there is room for another client besides `count` existing ones. Reports `overloaded` if not. */
   hasCapacity(count: number, remote: string): boolean {
     if (count < this.#settings.clientsMax) return true;
-    this.report('overloaded', remote, `the listener has ${count} clients: raise clientsMax, or add nodes`);
+    this.reportRefusal('overloaded', remote, `the listener has ${count} clients: raise clientsMax, or add nodes`);
     return false;
   }
 
@@ -139,7 +139,7 @@ export class ComponentContext {
    * Tracks a new connection as unauthenticated until it has logged in. Reports and returns `undefined` if there is no
    * capacity.
    */
-  enter(connection: Connection): UnauthenticatedConnection | undefined {
+  trackUnauthenticated(connection: Connection): UnauthenticatedConnection | undefined {
     const { remote } = connection;
     const { connections } = this.counters;
     const { clientsMax, authenticate, needsLogin = false } = this.#settings;
@@ -164,10 +164,10 @@ export class ComponentContext {
       const pending = Promise.resolve(authenticate(attempt));
       const admission = await within(this.clock, connectTimeoutMs, pending, () => new Error('it took too long'));
       if (admission.kind === 'admitted') return { ...admission, allows: this.#guardAllows(admission.allows, attempt) };
-      this.report('notAuthorized', attempt.remote, admission.reason);
+      this.reportRefusal('notAuthorized', attempt.remote, admission.reason);
       return { kind: 'refused', reason: admission.reason };
     } catch (error) {
-      this.report('notAuthorized', attempt.remote, `authenticate failed: ${errorText(error)}`);
+      this.reportRefusal('notAuthorized', attempt.remote, `authenticate failed: ${errorText(error)}`);
       return { kind: 'refused', reason: 'unavailable' };
     }
   }
@@ -180,7 +180,7 @@ export class ComponentContext {
         const result: unknown = allows(device);
         return result === true;
       } catch (error) {
-        this.report('notAuthorized', remote, `allows failed: ${errorText(error)}`);
+        this.reportRefusal('notAuthorized', remote, `allows failed: ${errorText(error)}`);
         return false;
       }
     };

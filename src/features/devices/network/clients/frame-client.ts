@@ -16,14 +16,14 @@ import { IdleTimer } from './idle-timer.js';
 import type { UnauthenticatedConnection } from '../../../../io/transport/unauthenticated-limit.js';
 
 /** A transport that carries whole frames to and from one peer. */
-export interface FrameWire {
+export interface FrameTransport {
   readonly remote: string;
   readonly user?: string | undefined;
   /**
    * The listener limits the connections that have not authenticated yet, and this handle counts against that limit. The
    * client calls `leave` on it when the `authenticate` hook admits it, or when its first message is accepted.
    */
-  readonly stranger?: UnauthenticatedConnection | undefined;
+  readonly unauthenticated?: UnauthenticatedConnection | undefined;
   /** Frames end with a delimiter and cannot contain arbitrary bytes, so file chunks are sent in Base64. */
   readonly hasDelimiter?: boolean;
   /** Sends a frame. Throws the errors that `DeviceClient.send` rejects with. */
@@ -31,7 +31,7 @@ export interface FrameWire {
   /** Pauses or resumes reading, for backpressure. Undefined if the transport has no connection. */
   readonly setReading?: (isReading: boolean) => void;
   /** Called once. */
-  close(end: DisconnectReason): void;
+  close(reason: DisconnectReason): void;
 }
 
 /**
@@ -54,7 +54,7 @@ export class FrameClient implements DeviceClient {
   /** Details of the client's login, such as when its secret was issued. Only the WebSocket service sets them. */
   pass: DeviceClient['pass'];
   readonly #context: ComponentContext;
-  readonly #wire: FrameWire;
+  readonly #transport: FrameTransport;
   readonly #idle: IdleTimer;
   /** Queued frames, each prefixed with its length. One shared buffer avoids an object for each small frame. */
   readonly #backlog = new ByteWindow();
@@ -71,15 +71,15 @@ export class FrameClient implements DeviceClient {
   /** Set when the transport has ended. The client closes once the backlog is delivered. */
   #endReason: DisconnectReason | undefined;
 
-  constructor(context: ComponentContext, wire: FrameWire) {
+  constructor(context: ComponentContext, transport: FrameTransport) {
     this.#context = context;
-    this.#wire = wire;
-    this.clientId = wire.user ?? wire.remote;
-    this.remote = wire.remote;
-    this.user = wire.user;
-    this.onlineForMs = wire.setReading === undefined ? context.settings.onlineForMs : undefined;
+    this.#transport = transport;
+    this.clientId = transport.user ?? transport.remote;
+    this.remote = transport.remote;
+    this.user = transport.user;
+    this.onlineForMs = transport.setReading === undefined ? context.settings.onlineForMs : undefined;
     this.#idle = new IdleTimer(context.clock, () => this.#onIdle());
-    this.#idle.allow(context.settings.firstMessageMs);
+    this.#idle.reset(context.settings.firstMessageMs);
   }
 
   /** Calls the `authenticate` hook, if there is one, and opens the client. */
@@ -96,7 +96,7 @@ export class FrameClient implements DeviceClient {
   /** Hands the client to the gateway, and starts to deliver its frames. */
   open(accept: Accept): void {
     if (this.#isClosed) return;
-    if (this.#context.settings.authenticate !== undefined) this.#wire.stranger?.leave();
+    if (this.#context.settings.authenticate !== undefined) this.#transport.unauthenticated?.leave();
     this.#context.counters.clients += 1;
     this.#context.counters.accepted += 1;
     accept(this);
@@ -121,22 +121,22 @@ export class FrameClient implements DeviceClient {
     if (this.#isClosed || this.#endReason !== undefined) {
       throw new ClusterError('unavailable', `${this.remote} has disconnected`);
     }
-    const isEncoded = message.isBytes === true && this.#wire.hasDelimiter === true;
+    const isEncoded = message.isBytes === true && this.#transport.hasDelimiter === true;
     const outgoing = isEncoded ? { ...message, payload: textToBytes(bytesToBase64(message.payload)) } : message;
-    this.#wire.write(this.#context.settings.hasTopics ? messageToLine(outgoing) : outgoing.payload);
+    this.#transport.write(this.#context.settings.hasTopics ? messageToLine(outgoing) : outgoing.payload);
     this.#context.counters.sent += 1;
   }
 
-  close(end: DisconnectReason): void {
+  close(reason: DisconnectReason): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#idle.stop();
-    this.#context.reportDrop(this.remote, `its connection has ended: ${end}`, this.#backlogCount);
+    this.#context.reportDrop(this.remote, `its connection has ended: ${reason}`, this.#backlogCount);
     this.#backlog.drop(this.#backlog.length);
-    this.#wire.close(end);
+    this.#transport.close(reason);
     if (this.#handlers === undefined) return;
     this.#context.counters.clients -= 1;
-    this.#handlers.onClosed(end);
+    this.#handlers.onClosed(reason);
   }
 
   /**
@@ -146,7 +146,7 @@ export class FrameClient implements DeviceClient {
   readonly onFrame = (frame: Uint8Array): void => {
     const { counters, settings } = this.#context;
     counters.received += 1;
-    const isFull = this.#backlog.length > settings.bufferedBytesMax && this.#wire.setReading === undefined;
+    const isFull = this.#backlog.length > settings.bufferedBytesMax && this.#transport.setReading === undefined;
     if (this.#isClosed) this.#context.reportDrop(this.remote, 'its connection has ended');
     else if (isFull) this.#context.reportDrop(this.remote, 'more than bufferedMax bytes wait');
     else if (!this.#isBusy && !settings.paused && this.#backlogCount === 0) this.#deliver(frame);
@@ -159,15 +159,15 @@ export class FrameClient implements DeviceClient {
 
   /** Resets the idle timeout for a keep-alive that is not a message. It does not count as the first message. */
   onAlive(): void {
-    if (this.#hasBeenAccepted) this.#idle.allow(this.#context.settings.idleMs);
+    if (this.#hasBeenAccepted) this.#idle.reset(this.#context.settings.idleMs);
   }
 
   /**
    * Called when no more frames will arrive. A device may close immediately after sending, so queued frames are still
    * delivered.
    */
-  onEnd(end: DisconnectReason): void {
-    this.#endReason ??= end;
+  onEnd(reason: DisconnectReason): void {
+    this.#endReason ??= reason;
     this.proceed();
   }
 
@@ -178,10 +178,10 @@ export class FrameClient implements DeviceClient {
     if (this.#isClosed) return;
     // Closing the client would take its device offline. A UDP client therefore stays open for twice `onlineForMs`, so
     // that the device's own timeout ends first.
-    if (this.#hasNewActivity) this.#idle.allow(this.onlineForMs === undefined ? idleMs : 2 * this.onlineForMs);
+    if (this.#hasNewActivity) this.#idle.reset(this.onlineForMs === undefined ? idleMs : 2 * this.onlineForMs);
     this.#hasNewActivity = false;
     const isReading = this.#backlog.length <= bufferedBytesMax;
-    if (isReading !== this.#isReading) this.#wire.setReading?.(isReading);
+    if (isReading !== this.#isReading) this.#transport.setReading?.(isReading);
     this.#isReading = isReading;
     if (this.#endReason !== undefined && !this.#isBusy && this.#backlogCount === 0) this.close(this.#endReason);
   }
@@ -221,7 +221,7 @@ export class FrameClient implements DeviceClient {
    */
   #onOutcome(outcome: MessageOutcome): void {
     if (isAccepted(outcome)) {
-      if (!this.#hasBeenAccepted) this.#wire.stranger?.leave();
+      if (!this.#hasBeenAccepted) this.#transport.unauthenticated?.leave();
       this.#hasBeenAccepted = true;
       this.#hasNewActivity = true;
     } else if (this.onlineForMs === undefined) {
@@ -231,9 +231,9 @@ export class FrameClient implements DeviceClient {
 
   #onIdle(): void {
     const { paused, idleMs, firstMessageMs } = this.#context.settings;
-    if (paused) return this.#idle.allow(idleMs);
+    if (paused) return this.#idle.reset(idleMs);
     if (!this.#hasBeenAccepted) {
-      this.#context.report(
+      this.#context.reportRefusal(
         'timedOut',
         this.remote,
         `no readable message in ${firstMessageMs} ms: check frame and protocol`,

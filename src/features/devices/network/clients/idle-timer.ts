@@ -19,12 +19,12 @@ export class IdleTimer {
   }
 
   /** Sets the deadline to `durationMs` from now. */
-  allow(durationMs: number): void {
+  reset(durationMs: number): void {
     this.#deadline = after(this.#clock.now(), durationMs);
     if (this.#deadline < this.#timerAt) this.#schedule(this.#deadline);
   }
 
-  /** Stops the timer permanently. Later calls of `allow` do nothing. */
+  /** Stops the timer permanently. Later calls of `reset` do nothing. */
   stop(): void {
     this.#cancel?.();
     this.#timerAt = -Infinity;

@@ -96,7 +96,7 @@ export class Redialer implements NetworkComponent {
   #retry(why: string): void {
     if (!this.#shouldConnect()) return;
     const { clock, random } = this.#context;
-    this.#context.report('dialsFailed', addressToText(this.local), why);
+    this.#context.reportRefusal('dialsFailed', addressToText(this.local), why);
     const pauseMs = retryDelayMs(backoff, this.#retries, random);
     this.#retries += 1;
     this.#cancelRetry = clock.setTimer(after(clock.now(), pauseMs), () => this.#refresh());

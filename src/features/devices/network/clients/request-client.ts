@@ -19,7 +19,7 @@ const waitingBytesMax = 33_554_432;
 /**
  * Presents all HTTP or CoAP requests with the same credentials to the gateway as one long-lived client, because the
  * gateway expects something like a connection. It is not tied to an address or a connection, so a device may change
- * them at any time. Commands wait in `box` until the device polls for them.
+ * them at any time. Commands wait in `commandQueue` until the device polls for them.
  */
 export class RequestClient implements DeviceClient {
   readonly clientId: string;
@@ -29,7 +29,7 @@ export class RequestClient implements DeviceClient {
   /** The client may stand for unrelated devices, so it cannot log in as one of them. */
   readonly isPooled = true;
   readonly devicesMax: number = Infinity;
-  readonly box: CommandBox = new CommandBox();
+  readonly commandQueue: CommandBox = new CommandBox();
   /** The address of the latest request. */
   remote = '';
   allows: DeviceClient['allows'] = admitAll.allows;
@@ -45,13 +45,13 @@ export class RequestClient implements DeviceClient {
   readonly #unregister: () => void;
   #handlers: DeviceClientHandlers | undefined;
 
-  constructor(context: ComponentContext, budget: TurnBudget, user: string | undefined, forget: () => void) {
+  constructor(context: ComponentContext, budget: TurnBudget, user: string | undefined, unregister: () => void) {
     this.clientId = user ?? 'anonymous';
     this.user = user;
     this.#context = context;
     this.#budget = budget;
-    this.#unregister = forget;
-    this.#idle = new IdleTimer(context.clock, () => this.end('silent'));
+    this.#unregister = unregister;
+    this.#idle = new IdleTimer(context.clock, () => this.reason('silent'));
   }
 
   get onlineForMs(): number {
@@ -66,23 +66,23 @@ export class RequestClient implements DeviceClient {
     if (this.#handlers === undefined) {
       throw new ClusterError('unavailable', `${this.clientId} sends no requests any more`);
     }
-    await this.box.put(message);
+    await this.commandQueue.put(message);
     this.#context.counters.sent += 1;
   }
 
   withdraw(message: TransportMessage): boolean {
-    return this.box.withdraw(message);
+    return this.commandQueue.withdraw(message);
   }
 
   /**
    * Called by the gateway to disconnect a device. There is no connection to close, and other devices may share this
    * client, so it stays open. Its next request must pass the `authenticate` hook again.
    */
-  close(end?: DisconnectReason): void {
+  close(reason?: DisconnectReason): void {
     this.admittedUntil = 0;
     // End the long polls only if the login belongs to one device (`product/id`). A whole fleet may share any other
     // login, and must not have to poll again whenever the cluster disconnects one of its devices.
-    if (end === 'not-authorized' && this.user?.includes('/') === true) this.box.dismissWatchers();
+    if (reason === 'not-authorized' && this.user?.includes('/') === true) this.commandQueue.dismissWatchers();
   }
 
   /**
@@ -91,7 +91,7 @@ export class RequestClient implements DeviceClient {
    */
   onRequest(remote: string): this {
     this.remote = remote;
-    this.#idle.allow(2 * this.onlineForMs + this.#context.settings.pollMs);
+    this.#idle.reset(2 * this.onlineForMs + this.#context.settings.pollMs);
     return this;
   }
 
@@ -116,12 +116,12 @@ export class RequestClient implements DeviceClient {
   }
 
   /** Ends the client for good: removes it from the listener and notifies the gateway. `close` does neither. */
-  end(end: DisconnectReason): void {
+  reason(end: DisconnectReason): void {
     const handlers = this.#handlers;
     this.#handlers = undefined;
     this.#idle.stop();
     this.#unregister();
-    if (end === 'not-authorized') this.box.dismissWatchers();
+    if (end === 'not-authorized') this.commandQueue.dismissWatchers();
     handlers?.onClosed(end);
   }
 }

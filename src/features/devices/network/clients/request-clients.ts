@@ -48,7 +48,7 @@ export class RequestClients {
       return 'retry';
     }
     if ((user?.length ?? 0) > userLengthMax) {
-      this.#context.report('notAuthorized', remote, `a user name has more than ${userLengthMax} characters`);
+      this.#context.reportRefusal('notAuthorized', remote, `a user name has more than ${userLengthMax} characters`);
       return 'bad-credentials';
     }
     if (settings.authenticate === undefined) return this.#open(user ?? '', credentials);
@@ -64,7 +64,7 @@ export class RequestClients {
 
   stop(): void {
     this.#isStopped = true;
-    for (const client of this.#clients.values()) client.end('stopping');
+    for (const client of this.#clients.values()) client.reason('stopping');
   }
 
   async #admit(key: string, credentials: Credentials): Promise<FoundClient> {
@@ -72,12 +72,12 @@ export class RequestClients {
     const admission = await this.#context.admit(credentialsToAttempt(credentials));
     this.#pendingAdmissions -= 1;
     if (admission.kind === 'refused') {
-      if (admission.reason !== 'unavailable') this.#clients.get(key)?.end('not-authorized');
+      if (admission.reason !== 'unavailable') this.#clients.get(key)?.reason('not-authorized');
       return refusalToOutcome(admission);
     }
     const { user = credentials.user } = admission;
     // The token may have been reassigned to another device.
-    if (this.#clients.get(key)?.user !== user) this.#clients.get(key)?.end('not-authorized');
+    if (this.#clients.get(key)?.user !== user) this.#clients.get(key)?.reason('not-authorized');
     const client = this.#open(key, { ...credentials, user }, admission.pass);
     if (typeof client === 'string') return client;
     client.allows = admission.allows;

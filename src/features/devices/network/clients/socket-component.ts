@@ -69,7 +69,7 @@ export class SocketComponent implements NetworkComponent {
     const service = plan.serve(accept);
     this.#service = service;
     this.#socket = await plan.connections.listen(plan.address, (connection) => {
-      const unauthenticated = this.#service === undefined ? undefined : context.enter(connection);
+      const unauthenticated = this.#service === undefined ? undefined : context.trackUnauthenticated(connection);
       if (unauthenticated === undefined) connection.destroy();
       else service.onConnection(connection, unauthenticated);
     });

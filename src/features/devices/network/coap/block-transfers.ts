@@ -55,7 +55,11 @@ export class BlockTransfers {
   }
 
   refuseSize(from: string): CoapResponse {
-    this.#context.report('malformed', from, `a body has more than ${this.#context.settings.messageBytesMax} bytes`);
+    this.#context.reportRefusal(
+      'malformed',
+      from,
+      `a body has more than ${this.#context.settings.messageBytesMax} bytes`,
+    );
     return { code: '4.13', options: [numberOption('Size1', this.#context.settings.messageBytesMax)] };
   }
 

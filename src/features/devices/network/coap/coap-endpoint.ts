@@ -41,7 +41,7 @@ export class CoapEndpoint {
 
   onDatagram(from: string, bytes: Uint8Array): void {
     const packet = readPacket(bytes);
-    if (typeof packet === 'string') return this.#context.report('malformed', from, `no CoAP message: ${packet}`);
+    if (typeof packet === 'string') return this.#context.reportRefusal('malformed', from, `no CoAP message: ${packet}`);
     const { messageId, code } = packet;
     if (packet.ack || packet.reset) {
       this.#unconfirmed.get(`${from} ${messageId}`)?.(packet.ack ? 'acknowledged' : 'reset');
@@ -121,7 +121,7 @@ export class CoapEndpoint {
     }
     void this.confirm(to, request.token, response).then((confirmation) => {
       if (confirmation !== 'silent' || this.#isStopped) return undefined;
-      return this.#context.report('timedOut', to, 'it did not acknowledge a late response');
+      return this.#context.reportRefusal('timedOut', to, 'it did not acknowledge a late response');
     });
   }
 

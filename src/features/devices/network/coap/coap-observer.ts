@@ -8,7 +8,7 @@ import type { Confirmation } from './coap-endpoint.js';
 
 export interface ObserverDeps {
   /** The queue in which commands wait for their devices. */
-  readonly box: CommandBox;
+  readonly commandQueue: CommandBox;
   /** The observed path. It selects the commands whose topic begins with it. */
   readonly path: string;
   /**
@@ -36,13 +36,13 @@ export class CoapObserver implements CommandWatcher {
     this.#context = context;
     this.#deps = deps;
     this.#idle = new IdleTimer(context.clock, () => this.end());
-    this.#idle.allow(2 * context.settings.onlineForMs);
-    this.#unwatch = deps.box.watch(deps.path, this);
+    this.#idle.reset(2 * context.settings.onlineForMs);
+    this.#unwatch = deps.commandQueue.watch(deps.path, this);
     this.#proceedLater();
   }
 
   onCommand(): void {
-    const command = this.#isBusy || this.#isEnded ? undefined : this.#deps.box.take(this.#deps.path);
+    const command = this.#isBusy || this.#isEnded ? undefined : this.#deps.commandQueue.take(this.#deps.path);
     if (command !== undefined) void this.#send(command);
   }
 
@@ -60,7 +60,7 @@ export class CoapObserver implements CommandWatcher {
 
   async #send(command: WaitingCommand): Promise<void> {
     this.#isBusy = true;
-    this.#idle.allow(transferPauseMs);
+    this.#idle.reset(transferPauseMs);
     let stepsLeft = 2;
     // A command is delivered after two steps, which can come in either order: the device acknowledges the notification,
     // and it fetches the last block.
@@ -68,7 +68,7 @@ export class CoapObserver implements CommandWatcher {
       stepsLeft -= 1;
       if (stepsLeft > 0) return;
       command.resolve();
-      this.#idle.allow(2 * this.#context.settings.onlineForMs);
+      this.#idle.reset(2 * this.#context.settings.onlineForMs);
       this.#proceedLater();
     };
     const confirmation = await this.#deps.notify(command, completeStep);

@@ -41,7 +41,7 @@ type ResponseSlot = NonNullable<TransportMessage['response']>;
  * Max bytes of a file chunk in one response. It is small because each client's body stays in memory until its last
  * block is fetched.
  */
-const partBytesMax = 16_384;
+const chunkBytesMax = 16_384;
 
 /** The negotiated format and block size of a response body. */
 interface BodyEncoding extends Pick<Request, 'key' | 'size'> {
@@ -52,7 +52,7 @@ interface BodyEncoding extends Pick<Request, 'key' | 'size'> {
 /**
  * Serves devices by CoAP. The path is the topic: POST and PUT send a message to the gateway, and GET fetches or
  * observes commands. `CoapEndpoint` handles acknowledgements and retransmission below it. Requests with the same
- * credentials share one `RequestClient`, whose `box` queues the commands.
+ * credentials share one `RequestClient`, whose `commandQueue` queues the commands.
  *
  * Codes used here: 2.04 Changed, 2.05 Content, 4.02 Bad Option, 4.05 Method Not Allowed, 4.06 Not Acceptable and 4.15
  * Unsupported Content-Format.
@@ -129,7 +129,7 @@ export class CoapService implements DatagramService {
     // The upload is incomplete or has failed, so this is the CoAP response to the block rather than the whole body.
     if ('code' in payload) return payload;
     if (payload.length > this.#context.settings.messageBytesMax) return this.#blocks.refuseSize(request.from);
-    const response: ResponseSlot = { bytesMax: partBytesMax };
+    const response: ResponseSlot = { bytesMax: chunkBytesMax };
     const finish = (outcome: MessageOutcome): CoapResponse => {
       if (!isAccepted(outcome)) {
         // The sender's address can be spoofed. Truncate the reason, so that an attacker cannot use small requests to
@@ -194,7 +194,7 @@ export class CoapService implements DatagramService {
         ? this.#observe(request, encoding)
         : refuse('overloaded');
     }
-    const command = client.box.take(path);
+    const command = client.commandQueue.take(path);
     return command === undefined
       ? noCommand
       : withOptions(this.#toCommandResponse(encoding, command, command.resolve), notCached);
@@ -204,7 +204,7 @@ export class CoapService implements DatagramService {
     // Copy the token. The packet is a slice of a large buffer, which an observer must not retain.
     const token = Buffer.from(Uint8Array.from(packet.token).buffer);
     const observer = new CoapObserver(this.#context, {
-      box: client.box,
+      commandQueue: client.commandQueue,
       path: route.topic,
       notify: (command, onFetched) =>
         this.#endpoint.confirm(

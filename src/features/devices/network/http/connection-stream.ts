@@ -11,11 +11,11 @@ export class ConnectionStream extends Duplex {
    * Counts the connection against the listener's limit on unauthenticated connections. The HTTP or WebSocket service
    * calls `leave` on it after a login.
    */
-  readonly stranger: UnauthenticatedConnection;
+  readonly unauthenticated: UnauthenticatedConnection;
   /** Ends the connection of a client that is too slow. */
   readonly deadline: IdleTimer;
   /** The number of requests that have no response yet. */
-  requests = 0;
+  pendingRequests = 0;
   /** The node has closed the connection, and serves no further requests that were received on it. */
   isRejected = false;
   #onDrain: (() => void) | undefined;
@@ -23,12 +23,14 @@ export class ConnectionStream extends Duplex {
   constructor(context: ComponentContext, connection: Connection, unauthenticated: UnauthenticatedConnection) {
     super({ allowHalfOpen: false, decodeStrings: true });
     this.connection = connection;
-    this.stranger = unauthenticated;
+    this.unauthenticated = unauthenticated;
     this.deadline = new IdleTimer(context.clock, () => {
-      if (this.requests > 0) context.report('timedOut', connection.remote, 'a request was not complete in time');
+      if (this.pendingRequests > 0) {
+        context.reportRefusal('timedOut', connection.remote, 'a request was not complete in time');
+      }
       this.destroy();
     });
-    this.deadline.allow(context.settings.firstMessageMs);
+    this.deadline.reset(context.settings.firstMessageMs);
     connection.listen({
       onBytes: (bytes) => {
         unauthenticated.addReceivedBytes(bytes.length);

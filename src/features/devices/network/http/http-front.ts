@@ -26,7 +26,7 @@ export class HttpFront {
     throttleRequests(this.server, context.clock, pipelinedMax);
     this.server.on('clientError', (error, stream) => {
       if (!(stream instanceof ConnectionStream) || stream.destroyed) return;
-      context.report('malformed', stream.connection.remote, error.message);
+      context.reportRefusal('malformed', stream.connection.remote, error.message);
       rejectConnection(stream, 400);
     });
   }

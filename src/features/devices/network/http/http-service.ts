@@ -42,36 +42,38 @@ interface Exchange {
  */
 export class HttpService implements ConnectionService {
   readonly #context: ComponentContext;
-  readonly #front: HttpFront;
+  readonly #server: HttpFront;
   readonly #clients: RequestClients;
 
   constructor(context: ComponentContext, accept: Accept) {
     this.#context = context;
-    this.#front = new HttpFront(context);
+    this.#server = new HttpFront(context);
     this.#clients = new RequestClients(context, accept);
-    this.#front.server.on('request', (request, response) => {
+    this.#server.server.on('request', (request, response) => {
       const stream: unknown = request.socket;
       if (stream instanceof ConnectionStream && !stream.destroyed) this.#onRequest({ stream, request, response });
     });
   }
 
   onConnection(connection: Connection, unauthenticated: UnauthenticatedConnection): void {
-    this.#front.add(connection, unauthenticated);
+    this.#server.add(connection, unauthenticated);
   }
 
   stop(): void {
     this.#clients.stop();
-    this.#front.stop();
+    this.#server.stop();
   }
 
   #onRequest(exchange: Exchange): void {
     const { stream, request, response } = exchange;
     const { messageBytesMax, firstMessageMs } = this.#context.settings;
-    stream.requests += 1;
-    if (stream.requests > pipelinedMax) return this.#reject(stream, 429, 'too many requests wait on one connection');
+    stream.pendingRequests += 1;
+    if (stream.pendingRequests > pipelinedMax) {
+      return this.#reject(stream, 429, 'too many requests wait on one connection');
+    }
     response.on('finish', () => {
-      stream.requests -= 1;
-      stream.deadline.allow(firstMessageMs);
+      stream.pendingRequests -= 1;
+      stream.deadline.reset(firstMessageMs);
     });
     const refuseSize = (): void => this.#reject(stream, 413, `a body has more than ${messageBytesMax} bytes`);
     if (Number(request.headers['content-length']) > messageBytesMax) return refuseSize();
@@ -88,14 +90,14 @@ export class HttpService implements ConnectionService {
 
   #reject(stream: ConnectionStream, status: number, why: string): void {
     if (stream.isRejected) return;
-    this.#context.report('malformed', stream.connection.remote, why);
+    this.#context.reportRefusal('malformed', stream.connection.remote, why);
     rejectConnection(stream, status);
   }
 
   async #serve(exchange: Exchange, payload: Uint8Array): Promise<void> {
     const { stream, request, response } = exchange;
     const { method = '', headers, url = '' } = request;
-    stream.deadline.allow(this.#context.settings.pollMs + this.#context.settings.firstMessageMs);
+    stream.deadline.reset(this.#context.settings.pollMs + this.#context.settings.firstMessageMs);
     if (!methods.includes(method)) return void response.writeHead(405, { allow: methods.join(', ') }).end();
     // Refuse browsers, because any web page that a person opens could reach a listener on the same network.
     if (headers.origin !== undefined || headers['sec-fetch-site']?.endsWith('-site') === true) {
@@ -116,7 +118,7 @@ export class HttpService implements ConnectionService {
     if (typeof client === 'string') return refuse(response, client);
     // The connection no longer counts against the limit on unauthenticated connections. The exception is a provisioning
     // request, in which a new device asks for its first secret: its proof is in the body, and has not been checked yet.
-    if (route.isEnrolling !== true) stream.stranger.leave();
+    if (route.isEnrolling !== true) stream.unauthenticated.leave();
     // The device protocol can turn a GET into messages for the gateway. For a file download, the route has a function
     // that builds the request for each chunk. For any other query, it has one fixed payload.
     if (route.payloadAt !== undefined) return this.#download(exchange, login, route.topic, route.payloadAt);
@@ -147,27 +149,27 @@ export class HttpService implements ConnectionService {
     { stream, response }: Exchange,
     login: Credentials,
     topic: string,
-    payloadAt: NonNullable<RequestRoute['payloadAt']>,
+    buildChunkRequest: NonNullable<RequestRoute['payloadAt']>,
   ): Promise<void> {
     const { pollMs, firstMessageMs } = this.#context.settings;
     // The size of the file, known once the first chunk has arrived and the headers are sent.
-    let size: number | undefined;
-    for (let offset = 0; stream.writable; offset += downloadPartBytes) {
-      stream.deadline.allow(pollMs + firstMessageMs);
+    let fileSize: number | undefined;
+    for (let offset = 0; stream.writable; offset += downloadChunkBytes) {
+      stream.deadline.reset(pollMs + firstMessageMs);
       const client = await this.#clients.find(login);
       const result: ResponseSlot = {};
-      const payload = payloadAt(offset, downloadPartBytes);
+      const payload = buildChunkRequest(offset, downloadChunkBytes);
       const message = { topic, payload, qos: 1, headers: noHeaders, response: result } as const;
       const outcome = typeof client === 'string' ? client : await client.onMessage(message);
       const { body = emptyBytes, fileBytes = 0, why } = result;
       // Stop if the gateway has refused the request, or if the size has changed because the file was replaced.
-      if (outcome !== 'taken' || (size ?? fileBytes) !== fileBytes) {
+      if (outcome !== 'taken' || (fileSize ?? fileBytes) !== fileBytes) {
         // Once the headers are sent, the only way to signal an error is to truncate the body.
-        return size === undefined ? refuse(response, outcome, why) : void stream.destroy();
+        return fileSize === undefined ? refuse(response, outcome, why) : void stream.destroy();
       }
-      if (size === undefined) response.writeHead(200, { 'content-type': bytesType, 'content-length': fileBytes });
-      size = fileBytes;
-      if (offset + body.length >= size) return void response.end(body);
+      if (fileSize === undefined) response.writeHead(200, { 'content-type': bytesType, 'content-length': fileBytes });
+      fileSize = fileBytes;
+      if (offset + body.length >= fileSize) return void response.end(body);
       await writeAll(stream, response, body);
     }
     return undefined;
@@ -186,19 +188,19 @@ export class HttpService implements ConnectionService {
       return refuse(response, outcome, 'ask for the commands of your device: /{product}/{device}/command');
     }
     const requestedMs = waitMs ?? 1000 * Number(findQuery(request)?.get('wait') ?? Infinity);
-    const release = (): void => {
+    const stopWaiting = (): void => {
       cancelTimer();
       unwatch();
     };
     const endPoll = (): void => {
-      release();
+      stopWaiting();
       // A route with its own `waitMs` belongs to a protocol whose devices expect 408 when no command arrives.
       response.writeHead(waitMs === undefined ? 204 : 408, { 'cache-control': 'no-store' }).end();
     };
     const onCommand = (): void => {
-      const command = stream.writable ? client.box.take(path) : undefined;
+      const command = stream.writable ? client.commandQueue.take(path) : undefined;
       if (command === undefined) return;
-      release();
+      stopWaiting();
       const { topic, payload } = command.message;
       // The round trip through `Buffer` replaces lone surrogates, on which `encodeURI` throws.
       const location = encodeURI(Buffer.from(`/${topic}`).toString());
@@ -217,8 +219,8 @@ export class HttpService implements ConnectionService {
     );
     // `onDismissed` is called when the cluster disconnects the device. Respond as if no command had arrived, and not
     // with 401, because the device may still have a valid password. Its next request is authenticated again.
-    const unwatch = client.box.watch(path, { onCommand, onReplaced: endPoll, onDismissed: endPoll });
-    response.once('close', release);
+    const unwatch = client.commandQueue.watch(path, { onCommand, onReplaced: endPoll, onDismissed: endPoll });
+    response.once('close', stopWaiting);
     onCommand();
   }
 }
@@ -275,7 +277,7 @@ function findTopic(url: string): string | undefined {
 
 const bytesType = 'application/octet-stream';
 /** Size of a download chunk. A slow device must read this much before the deadline of its connection. */
-const downloadPartBytes = 65_536;
+const downloadChunkBytes = 65_536;
 const methods = ['GET', 'POST', 'PUT'];
 const formats = new Map<string | undefined, TransportMessage['format']>([
   ['application/cbor', 'cbor'],

@@ -65,7 +65,11 @@ export class WebSocketService implements ConnectionService {
     const { origin, host } = request.headers;
     if (context.settings.paused) return rejectConnection(stream, 503);
     if (origin !== undefined && !this.#allowsOrigin(origin, host)) {
-      context.report('notAuthorized', credentials.remote, `the option origins does not have ${origin.slice(0, 100)}`);
+      context.reportRefusal(
+        'notAuthorized',
+        credentials.remote,
+        `the option origins does not have ${origin.slice(0, 100)}`,
+      );
       return rejectConnection(stream, 403);
     }
     const admission = await context.admit(credentialsToAttempt(credentials));
@@ -105,7 +109,7 @@ export class WebSocketService implements ConnectionService {
     const client: FrameClient = new FrameClient(context, {
       remote,
       user,
-      stranger: stream.stranger,
+      unauthenticated: stream.unauthenticated,
       write: (frame) => {
         if (socket.readyState !== socket.OPEN) throw new ClusterError('unavailable', `${remote} has disconnected`);
         if (isFull()) throw new ClusterError('overloaded', `${remote} does not read its messages`);
@@ -125,7 +129,7 @@ export class WebSocketService implements ConnectionService {
     });
     socket.on('ping', () => client.onAlive());
     socket.on('error', (error) => {
-      context.report('malformed', remote, error.message);
+      context.reportRefusal('malformed', remote, error.message);
       client.onEnd('protocol');
     });
     // 1006 means that the connection broke without a close frame.

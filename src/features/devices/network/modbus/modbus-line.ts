@@ -34,7 +34,7 @@ interface PendingRequest extends ModbusRequest {
   /** The number of all bytes received since the request was sent. */
   byteCount: number;
   /** Handles a response, which may belong to an earlier request. */
-  readonly take: (response: Uint8Array | ModbusFailure) => void;
+  readonly onResponse: (response: Uint8Array | ModbusFailure) => void;
 }
 
 /**
@@ -56,7 +56,7 @@ export class ModbusLine {
    * For each unit, the number of RTU requests that have timed out since its last response. Their responses may still
    * arrive if the line has only stalled.
    */
-  readonly #outstanding = new Map<number, number>();
+  readonly #timedOutCounts = new Map<number, number>();
   /** The earliest time for the next request, which is `gapMs` after the last one has finished. */
   #nextRequestAt = -Infinity;
   #lastId = 0;
@@ -93,7 +93,7 @@ export class ModbusLine {
       const response = this.#frames.findResponse(pending, bytes);
       if (response === undefined) break;
       bytes = bytes.subarray(response.byteOffset + response.length - bytes.byteOffset);
-      pending.take(readResponse(pending.body, response));
+      pending.onResponse(readResponse(pending.body, response));
     }
     pending.bytes = bytes.subarray(-modbusFrameBytesMax);
   }
@@ -106,7 +106,7 @@ export class ModbusLine {
 
   #send(request: ModbusRequest): Promise<Uint8Array | ModbusFailure> {
     const clock = this.#clock;
-    const { answerMs, gapMs } = this.#plan;
+    const { answerMs: responseTimeoutMs, gapMs } = this.#plan;
     const { unit } = request;
     return new Promise((resolve) => {
       const finish: PendingRequest['finish'] = (result) => {
@@ -115,24 +115,24 @@ export class ModbusLine {
         this.#nextRequestAt = clock.now() + gapMs;
         resolve(result);
       };
-      let outstanding = this.#outstanding.get(unit) ?? 0;
-      this.#outstanding.delete(unit);
+      let lateResponsesExpected = this.#timedOutCounts.get(unit) ?? 0;
+      this.#timedOutCounts.delete(unit);
       // After a timeout, an RTU response is ambiguous: it may be the late response to the earlier request. Responses
       // arrive in order, so wait for one more for each request that has timed out. If no further response arrives in
       // time, the earlier ones were lost, and the last one received belongs to this request.
-      const onResponse: PendingRequest['take'] = (response) => {
-        if (outstanding === 0) return finish(response);
-        outstanding -= 1;
+      const onResponse: PendingRequest['onResponse'] = (response) => {
+        if (lateResponsesExpected === 0) return finish(response);
+        lateResponsesExpected -= 1;
         cancel();
-        cancel = whenOverdue(clock, after(clock.now(), answerMs), () => finish(response));
+        cancel = whenOverdue(clock, after(clock.now(), responseTimeoutMs), () => finish(response));
       };
-      const pending: PendingRequest = { ...request, finish, take: onResponse, bytes: emptyBytes, byteCount: 0 };
-      let cancel = whenOverdue(clock, after(clock.now(), answerMs), () => {
+      const pending: PendingRequest = { ...request, finish, onResponse: onResponse, bytes: emptyBytes, byteCount: 0 };
+      let cancel = whenOverdue(clock, after(clock.now(), responseTimeoutMs), () => {
         if (!this.#frames.hasIds) {
-          this.#blockedUntil.set(unit, clock.now() + answerMs);
-          this.#outstanding.set(unit, outstanding + 1);
+          this.#blockedUntil.set(unit, clock.now() + responseTimeoutMs);
+          this.#timedOutCounts.set(unit, lateResponsesExpected + 1);
         }
-        finish({ why: `no answer in ${answerMs} ms${this.#toHint(pending)}`, kind: 'silent' });
+        finish({ why: `no answer in ${responseTimeoutMs} ms${this.#toHint(pending)}`, kind: 'silent' });
       });
       this.#pending = pending;
       this.#connection.write(this.#frames.write(request));

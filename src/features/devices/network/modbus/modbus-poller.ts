@@ -32,7 +32,7 @@ export interface PollerOptions {
   readonly onEnd: (why: string) => void;
 }
 
-interface Unit {
+interface PolledUnit {
   readonly unit: number;
   readonly device: DeviceRef;
   /** When the next poll is due. */
@@ -51,7 +51,7 @@ interface Unit {
  * Polls the Modbus units behind one connection, and runs their commands between the polls. To the gateway it is a
  * client that carries all these units.
  *
- * One loop (`#runLoop`) sends all requests, so only one is in flight. After `missesMax` polls without a value, a unit is
+ * One loop (`#runLoop`) sends all requests, so only one is in flight. After `failedPollsMax` polls without a value, a unit is
  * reported offline and polled less often. If all units have stopped responding, the poller closes the connection.
  */
 export class ModbusPoller implements DeviceClient {
@@ -72,12 +72,12 @@ export class ModbusPoller implements DeviceClient {
   readonly events: ConnectionHandlers = {
     onBytes: (bytes) => this.#line.receive(bytes),
     onDrain: () => undefined,
-    onClosed: () => this.end('lost', 'the device has closed the connection'),
+    onClosed: () => this.reason('lost', 'the device has closed the connection'),
   };
   readonly #context: ComponentContext;
   readonly #plan: ModbusPlan;
   readonly #line: ModbusLine;
-  readonly #units: readonly Unit[];
+  readonly #units: readonly PolledUnit[];
   readonly #commands = new Map<TransportMessage, WaitingCommand>();
   readonly #onEnd: (why: string) => void;
   /** The handlers of the gateway. Undefined before `listen` and after the poller has ended. */
@@ -124,12 +124,12 @@ export class ModbusPoller implements DeviceClient {
    * Called when the gateway wants to disconnect a device. That usually leaves the line open, because the other units
    * still use it. It closes only if the listener stops, or if another connection has taken over all units of a modem.
    */
-  close(end: DisconnectReason): void {
-    if (end === 'stopping') this.end(end, 'the listener stops');
-    else if (end === 'taken-over' && !this.isPooled) this.end(end, 'another connection has all its units');
+  close(reason: DisconnectReason): void {
+    if (reason === 'stopping') this.reason(reason, 'the listener stops');
+    else if (reason === 'taken-over' && !this.isPooled) this.reason(reason, 'another connection has all its units');
   }
 
-  end(end: DisconnectReason, why: string): void {
+  reason(end: DisconnectReason, why: string): void {
     const handlers = this.#handlers;
     if (handlers === undefined) return;
     this.#handlers = undefined;
@@ -158,7 +158,7 @@ export class ModbusPoller implements DeviceClient {
     this.#isWorking = false;
   }
 
-  async #poll(unit: Unit): Promise<void> {
+  async #poll(unit: PolledUnit): Promise<void> {
     const { everyMs, answerMs } = this.#plan;
     const { device } = unit;
     const { properties, failures, blocks } = await this.#read(unit, unit.blocks);
@@ -170,13 +170,13 @@ export class ModbusPoller implements DeviceClient {
     unit.misses = hasValues ? 0 : unit.misses + 1;
     unit.isSilent = !hasValues && failures.every(({ kind }) => kind === 'silent');
     // Poll a dead unit less often, so that its timeouts do not block the line for the others.
-    const backoffMs = unit.misses >= missesMax ? 10 * answerMs : 0;
+    const backoffMs = unit.misses >= failedPollsMax ? 10 * answerMs : 0;
     // Keep the fixed interval, but never schedule the next poll in the past or before the backoff has ended.
     unit.dueAt = after(unit.dueAt, Math.max(everyMs, this.#context.clock.now() + backoffMs - unit.dueAt));
     if (hasValues) await this.#deliver({ kind: 'report', device, properties });
-    else if (this.#units.every(({ misses, isSilent }) => misses >= missesMax && isSilent)) {
-      this.end('silent', 'no unit answers');
-    } else if (unit.misses === missesMax) await this.#deliver({ kind: 'offline', device });
+    else if (this.#units.every(({ misses, isSilent }) => misses >= failedPollsMax && isSilent)) {
+      this.reason('silent', 'no unit answers');
+    } else if (unit.misses === failedPollsMax) await this.#deliver({ kind: 'offline', device });
   }
 
   /**
@@ -211,13 +211,13 @@ export class ModbusPoller implements DeviceClient {
     });
   }
 
-  #read({ unit }: Unit, blocks: readonly RegisterBlock[]): Promise<Reading> {
+  #read({ unit }: PolledUnit, blocks: readonly RegisterBlock[]): Promise<Reading> {
     return readBlocks((request) => this.#line.request(unit, request), blocks);
   }
 
   /** Counts each failure, and logs those that are not in `alreadyLogged`. Returns their messages. */
   #reportFailures(
-    { unit }: Unit,
+    { unit }: PolledUnit,
     failures: readonly FailedBlock[],
     alreadyLogged: readonly string[],
   ): readonly string[] {
@@ -226,7 +226,7 @@ export class ModbusPoller implements DeviceClient {
       const name = registers.length === 1 ? ` (${registers[0]?.name})` : '';
       const text = `unit ${unit}, ${area} ${address} to ${address + count - 1}${name}: ${why}`;
       if (alreadyLogged.includes(text)) this.#context.counters.requestsFailed += 1;
-      else this.#context.report('requestsFailed', this.remote, text);
+      else this.#context.reportRefusal('requestsFailed', this.remote, text);
       return text;
     });
   }
@@ -239,7 +239,7 @@ export class ModbusPoller implements DeviceClient {
   }
 }
 
-const missesMax = 3;
+const failedPollsMax = 3;
 
 function failureToError({ why, kind }: ModbusFailure): ClusterError {
   return new ClusterError(kind === 'silent' ? 'deadline-exceeded' : 'rejected', why);

@@ -43,7 +43,7 @@ export class ModemService implements ConnectionService {
     this.#waiting.add(connection);
     counters.connections += 1;
     const cancel = whenOverdue(clock, after(clock.now(), settings.firstMessageMs), () => {
-      this.#context.report('timedOut', connection.remote, `no greeting in ${settings.firstMessageMs} ms`);
+      this.#context.reportRefusal('timedOut', connection.remote, `no greeting in ${settings.firstMessageMs} ms`);
       connection.destroy();
     });
     // The greeting received so far. Undefined once it has been matched or refused.
@@ -98,7 +98,11 @@ export class ModemService implements ConnectionService {
     if (modem !== undefined) return bytes.length < modem.greeting.length ? 'more' : modem;
     const text = bytesToText(bytes).trimEnd();
     const shown = /^[ -~]+$/.test(text) ? text : `hex:${Buffer.from(bytes).toString('hex')}`;
-    this.#context.report('notAuthorized', connection.remote, `the option modems does not have the greeting ${shown}`);
+    this.#context.reportRefusal(
+      'notAuthorized',
+      connection.remote,
+      `the option modems does not have the greeting ${shown}`,
+    );
     connection.destroy();
     return undefined;
   }
@@ -114,7 +118,7 @@ export class ModemService implements ConnectionService {
     if (!this.#waiting.delete(connection)) return;
     if (admission.kind === 'refused') return connection.destroy();
     // End the modem's previous connection, which a mobile network often leaves half-open.
-    this.#pollers.get(modem)?.end('taken-over', 'the modem has connected again');
+    this.#pollers.get(modem)?.reason('taken-over', 'the modem has connected again');
     const poller = new ModbusPoller(this.#context, connection, {
       plan: this.#plan,
       modem,

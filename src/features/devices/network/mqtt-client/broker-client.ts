@@ -55,18 +55,18 @@ export class BrokerClient implements DeviceClient {
   readonly #connection: Connection;
   readonly #options: BrokerClientOptions;
   /** The MQTT connection. Its `machine` is the protocol state machine, whose output is written on `flush`. */
-  readonly #client: ClientConnection<WaitingCommand>;
+  readonly #mqtt: ClientConnection<WaitingCommand>;
   readonly #unsent = new Map<TransportMessage, WaitingCommand>();
   readonly #unconfirmed = new Set<WaitingCommand>();
   /** Messages that were passed to the gateway and are not acknowledged yet. MQTT requires acknowledgements in order. */
-  readonly #handling: { readonly arrival: Arrival; isDone: boolean }[] = [];
-  /** Messages that arrived while `#handling` was full. */
+  readonly #unacknowledged: { readonly arrival: Arrival; isDone: boolean }[] = [];
+  /** Messages that arrived while `#unacknowledged` was full. */
   readonly #backlog: Arrival[] = [];
   readonly #connectedAtMs: number;
   #handlers: DeviceClientHandlers | undefined;
   #retainedReader: RetainedReader | undefined;
   /**
-   * The number of retained messages received with QoS 1. When it reaches `brokerQueueMin`, the broker's queue may have
+   * The number of retained messages received with QoS 1. When it reaches `smallestBrokerQueue`, the broker's queue may have
    * overflowed, so a `RetainedReader` fetches all retained messages again on a second connection.
    */
   #retainedCount = 0;
@@ -82,8 +82,12 @@ export class BrokerClient implements DeviceClient {
     this.#options = options;
     this.#connectedAtMs = clock.wallMs();
     const login = { ...options.login, will: this.#buildHostStateMessage(false) };
-    const limits = { answerMs: settings.connectTimeoutMs, inFlightMax: 1024, packetBytesMax: settings.messageBytesMax };
-    this.#client = new ClientConnection(
+    const limits = {
+      responseTimeoutMs: settings.connectTimeoutMs,
+      inFlightMax: 1024,
+      packetBytesMax: settings.messageBytesMax,
+    };
+    this.#mqtt = new ClientConnection(
       clock,
       connection,
       { ...limits, login },
@@ -91,7 +95,11 @@ export class BrokerClient implements DeviceClient {
         connected: () => this.#onConnected(),
         message: (packet) => this.#onArrival(packet),
         skipped: ({ topic, qos, packetId }) => {
-          context.report('malformed', this.remote, `a message of ${topic.slice(0, 200)} is larger than messageMax`);
+          context.reportRefusal(
+            'malformed',
+            this.remote,
+            `a message of ${topic.slice(0, 200)} is larger than messageMax`,
+          );
           this.#onArrival({ topic, qos, packetId });
         },
         published: (command, code) => this.#onPublished(command, code),
@@ -101,7 +109,7 @@ export class BrokerClient implements DeviceClient {
         onClosed: () => this.#end('lost', 'the broker has closed the connection'),
       },
     );
-    this.#client.start();
+    this.#mqtt.start();
   }
 
   get onlineForMs(): number | undefined {
@@ -133,14 +141,14 @@ export class BrokerClient implements DeviceClient {
   }
 
   /** Disconnecting one device does not close the connection, which the other devices still use. */
-  close(end: DisconnectReason): void {
-    if (end === 'stopping') this.#end(end, 'the listener stops');
+  close(reason: DisconnectReason): void {
+    if (reason === 'stopping') this.#end(reason, 'the listener stops');
   }
 
   #onConnected(): void {
     const { filters, accept } = this.#options;
     accept(this);
-    this.#client.machine.subscribe(
+    this.#mqtt.machine.subscribe(
       this.#context.clock.now(),
       filters.map((filter) => ({ filter, qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 })),
     );
@@ -151,7 +159,7 @@ export class BrokerClient implements DeviceClient {
     const refused = this.#options.filters.filter((_, index) => (codes[index] ?? 0x80) >= 0x80);
     const why = `the broker refuses the subscription to ${refused.join(', ')}`;
     if (refused.length === this.#options.filters.length) return this.#end('not-authorized', why);
-    if (refused.length > 0) this.#context.report('requestsFailed', this.remote, why);
+    if (refused.length > 0) this.#context.reportRefusal('requestsFailed', this.remote, why);
     this.#context.counters.clients = 1;
     this.#publishOnline();
   }
@@ -174,7 +182,7 @@ export class BrokerClient implements DeviceClient {
     const state = this.#buildHostStateMessage(true);
     if (state === undefined) return;
     this.send({ ...state, headers: noHeaders }).catch((error: unknown) => {
-      if (!this.#isEnded) this.#context.report('requestsFailed', this.remote, errorText(error));
+      if (!this.#isEnded) this.#context.reportRefusal('requestsFailed', this.remote, errorText(error));
     });
   }
 
@@ -189,7 +197,7 @@ export class BrokerClient implements DeviceClient {
 
   #onArrival(arrival: Arrival): void {
     this.#context.counters.received += 1;
-    if (arrival.retain === true && arrival.qos > 0 && (this.#retainedCount += 1) === brokerQueueMin) {
+    if (arrival.retain === true && arrival.qos > 0 && (this.#retainedCount += 1) === smallestBrokerQueue) {
       this.#readRetained();
     }
     const { hostState } = this.#options;
@@ -198,7 +206,7 @@ export class BrokerClient implements DeviceClient {
     if (arrival.topic === hostState?.topic && arrival.payload !== undefined && hostState.saysOffline(arrival.payload)) {
       this.#publishOnline();
     }
-    if (this.#handling.length < handlingMax && this.#backlog.length === 0) this.#handle(arrival);
+    if (this.#unacknowledged.length < unacknowledgedMax && this.#backlog.length === 0) this.#handle(arrival);
     else this.#backlog.push({ ...arrival, payload: arrival.payload && Uint8Array.from(arrival.payload) });
   }
 
@@ -221,21 +229,21 @@ export class BrokerClient implements DeviceClient {
         ? 'payload-invalid'
         : (this.#handlers?.onMessage({ topic, payload, qos, headers: noHeaders, isRetained }) ?? 'retry');
     const entry = { arrival, isDone: false };
-    this.#handling.push(entry);
+    this.#unacknowledged.push(entry);
     if (typeof outcome === 'string') this.#finish(entry, outcome);
     else void outcome.then((resolved) => this.#finish(entry, resolved)).then(() => this.#scheduleFlush());
   }
 
-  /** Marks a message as handled, and acknowledges all handled messages at the head of `#handling`. */
+  /** Marks a message as handled, and acknowledges all handled messages at the head of `#unacknowledged`. */
   #finish(entry: { readonly arrival: Arrival; isDone: boolean }, outcome: MessageOutcome): void {
     if (outcome === 'retry' && entry.arrival.qos > 0) {
       return this.#end('overloaded', 'a message was not accepted, so the broker must send it again');
     }
     if (outcome === 'retry') this.#context.reportDrop(this.remote, `${entry.arrival.topic} was not accepted`);
     entry.isDone = true;
-    for (let first = this.#handling[0]; first?.isDone === true; first = this.#handling[0]) {
-      this.#handling.shift();
-      this.#client.machine.acknowledge(first.arrival);
+    for (let first = this.#unacknowledged[0]; first?.isDone === true; first = this.#unacknowledged[0]) {
+      this.#unacknowledged.shift();
+      this.#mqtt.machine.acknowledge(first.arrival);
     }
   }
 
@@ -251,7 +259,7 @@ export class BrokerClient implements DeviceClient {
   /** Passes backlogged messages to the gateway, sends unsent commands, and pauses or resumes reading. */
   #flush(): void {
     const { clock, settings, counters } = this.#context;
-    while (this.#handling.length < handlingMax) {
+    while (this.#unacknowledged.length < unacknowledgedMax) {
       const arrival = this.#backlog.shift();
       if (arrival === undefined) break;
       this.#handle(arrival);
@@ -260,41 +268,41 @@ export class BrokerClient implements DeviceClient {
     this.#retainedReader?.setBusy(this.#backlog.length > backlogMax);
     const isFull = this.#connection.bufferedBytes > settings.bufferedBytesMax;
     for (const command of this.#unsent.values()) {
-      if (isFull || this.#client.machine.capacity <= 0) break;
+      if (isFull || this.#mqtt.machine.capacity <= 0) break;
       const { topic, payload, qos, retain = false } = command.message;
       this.#unsent.delete(command.message);
       this.#unconfirmed.add(command);
       counters.sent += 1;
-      this.#client.machine.publish(clock.now(), { topic, payload, qos: qos === 0 ? 0 : 1, retain }, command);
+      this.#mqtt.machine.publish(clock.now(), { topic, payload, qos: qos === 0 ? 0 : 1, retain }, command);
     }
     // Writes the output, and pauses reading while there is a backlog.
-    this.#client.flush(this.#backlog.length > 0, isFull);
+    this.#mqtt.flush(this.#backlog.length > 0, isFull);
   }
 
-  #end(end: DisconnectReason, why: string): void {
+  #end(reason: DisconnectReason, why: string): void {
     if (this.#isEnded) return;
     const { counters } = this.#context;
     this.#isEnded = true;
     // Omit DISCONNECT if there is a host state, so that the broker publishes the will.
-    if (this.#options.hostState === undefined) this.#client.machine.disconnect();
-    this.#client.end();
+    if (this.#options.hostState === undefined) this.#mqtt.machine.disconnect();
+    this.#mqtt.end();
     this.#retainedReader?.stop();
     counters.clients = 0;
     // Only QoS 0 messages count as dropped. The others are unacknowledged, so the broker can resend them.
     this.#context.reportDrop(this.remote, why, this.#backlog.splice(0).filter(({ qos }) => qos === 0).length);
-    this.#handlers?.onClosed(end);
+    this.#handlers?.onClosed(reason);
     for (const message of this.#unsent.keys()) this.withdraw(message);
     for (const { reject } of this.#unconfirmed) reject(new ClusterError('link-lost', why));
     this.#options.onEnd(why);
   }
 }
 
-const handlingMax = 32;
+const unacknowledgedMax = 32;
 /**
  * The smallest queue that common brokers have for a client, that of Mosquitto 1. A broker drops the QoS 1 messages that
  * do not fit. If fewer retained messages than this arrive, none can have been dropped.
  */
-const brokerQueueMin = 100;
+const smallestBrokerQueue = 100;
 /**
  * Size of the backlog at which the `RetainedReader` pauses. It is large because a broker drops QoS 0 messages for a
  * client that does not read.

@@ -44,7 +44,7 @@ export class RetainedReader {
   /** True once the reader has moved on from the initial filters to narrow ones. */
   #isNarrowing = false;
   /** A retained message has arrived in the current period of `quietMs`. */
-  #hasUpdates = false;
+  #hasReceivedInPeriod = false;
   #isOwnerBusy = false;
   #isEnded = false;
 
@@ -67,7 +67,7 @@ export class RetainedReader {
       {
         // A different client id, so that the broker does not disconnect the main connection.
         login: { ...login, clientId: `${login.clientId}r`, cleanStart: true, will: undefined, properties: {} },
-        answerMs: settings.connectTimeoutMs,
+        responseTimeoutMs: settings.connectTimeoutMs,
         inFlightMax: 1,
         packetBytesMax: settings.messageBytesMax,
       },
@@ -76,11 +76,11 @@ export class RetainedReader {
         subscribed: (_packetId, codes) => this.#onSubscribed(codes),
         message: (packet) => {
           if (!packet.retain) return;
-          this.#hasUpdates = true;
+          this.#hasReceivedInPeriod = true;
           if (this.#narrowFilters.add(packet.topic)) onMessage(packet);
         },
         skipped: ({ topic }) =>
-          this.#context.report(
+          this.#context.reportRefusal(
             'malformed',
             connection.remote,
             `a message of ${topic.slice(0, 200)} is larger than messageMax`,
@@ -142,11 +142,11 @@ export class RetainedReader {
   /** Waits until no retained message has arrived for `quietMs`, because MQTT does not mark the last one. */
   #awaitQuiet(): void {
     const { clock } = this.#context;
-    this.#hasUpdates = false;
+    this.#hasReceivedInPeriod = false;
     this.#cancelTimer = clock.setTimer(after(clock.now(), quietMs), () => {
       if (!this.#isOwnerBusy) this.#elapsedPeriods += 1;
-      if (this.#elapsedPeriods > waitsMax) return this.#fail('they do not end');
-      if (this.#hasUpdates || this.#isOwnerBusy) return this.#awaitQuiet();
+      if (this.#elapsedPeriods > periodsMax) return this.#fail('they do not end');
+      if (this.#hasReceivedInPeriod || this.#isOwnerBusy) return this.#awaitQuiet();
       this.#isNarrowing = this.#narrowFilters.topics >= narrowingTopicsMin;
       if (this.#isNarrowing && this.#subscribeNext()) this.#client?.flush(this.#isOwnerBusy);
       else this.stop();
@@ -157,12 +157,12 @@ export class RetainedReader {
     if (this.#isEnded) return;
     this.stop();
     const text = `retained messages may be missing, because a second connection to read them has failed: ${why}`;
-    this.#context.report('requestsFailed', this.#options.login.clientId, text);
+    this.#context.reportRefusal('requestsFailed', this.#options.login.clientId, text);
   }
 }
 
 const quietMs = 5000;
 /** Max periods of `quietMs`, ten minutes in total. A broker that flags live messages as retained never goes quiet. */
-const waitsMax = 120;
+const periodsMax = 120;
 /** Mosquitto queues this many QoS 0 messages before it drops any. Smaller results need no narrow filters. */
 const narrowingTopicsMin = 1000;

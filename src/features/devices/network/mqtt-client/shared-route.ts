@@ -33,13 +33,13 @@ export function createSharedRoute(
   client: DeviceClient,
   gateway: DeviceClientHandlers,
 ): DeviceClientHandlers {
-  const channel = `/scalebus/listener/${topicSegment(share)}`;
+  const busTopic = `/scalebus/listener/${topicSegment(share)}`;
   const subscription = bus.subscribe(
-    channel,
+    busTopic,
     ({ value }) => {
       const [topic, payload] = [readField(value, 'topic'), readField(value, 'payload')];
       if (typeof topic !== 'string' || !isBytes(payload)) {
-        throw new ClusterError('invalid-value', `only listeners publish on ${channel}`);
+        throw new ClusterError('invalid-value', `only listeners publish on ${busTopic}`);
       }
       const outcome = gateway.onMessage({
         topic,
@@ -48,7 +48,7 @@ export function createSharedRoute(
         headers: noHeaders,
         isRetained: readField(value, 'isRetained') === true,
       });
-      return typeof outcome === 'string' ? checkOutcome(outcome) : outcome.then(checkOutcome);
+      return typeof outcome === 'string' ? throwIfRetry(outcome) : outcome.then(throwIfRetry);
     },
     { group: { name: 'listener', strategy: 'by-key' }, overflow: 'drop-oldest' },
   );
@@ -56,24 +56,24 @@ export function createSharedRoute(
     { topic, payload, qos, isRetained = false }: TransportMessage,
     key: string,
   ): Promise<MessageOutcome> => {
-    const report = await bus.publishConfirmed(
-      channel,
+    const delivery = await bus.publishConfirmed(
+      busTopic,
       { topic, payload: Uint8Array.from(payload), qos, isRetained },
       { key, level: 'handled' },
     );
-    return report.missing.length > 0 || report.dropped > 0 ? 'retry' : 'taken';
+    return delivery.missing.length > 0 || delivery.dropped > 0 ? 'retry' : 'taken';
   };
   return {
     ...gateway,
     onMessage: (message) => {
       // Find the first decoded item that names a device. An item that waits for a directory query names it in that
       // query (`needs`). `isPreview` keeps the protocol from treating the real decoding, which follows, as a duplicate.
-      const item = [protocol.decode({ ...message, isPreview: true }, client)]
+      const origin = [protocol.decode({ ...message, isPreview: true }, client)]
         .flat()
         .map((one) => ('needs' in one ? one.needs : one))
         .find((one) => 'device' in one);
-      if (item === undefined) return gateway.onMessage(message);
-      const { product, id } = ('via' in item ? item.via : undefined) ?? item.device;
+      if (origin === undefined) return gateway.onMessage(message);
+      const { product, id } = ('via' in origin ? origin.via : undefined) ?? origin.device;
       return forward(message, `${product}/${id}`).catch(() => 'retry');
     },
     onClosed: (end) => {
@@ -84,6 +84,6 @@ export function createSharedRoute(
 }
 
 /** Fails the bus delivery, so that the forwarding node does not acknowledge the message to the broker. */
-function checkOutcome(outcome: MessageOutcome): void {
+function throwIfRetry(outcome: MessageOutcome): void {
   if (outcome === 'retry') throw new ClusterError('unavailable', 'the gateway did not accept the message of a device');
 }

@@ -12,7 +12,7 @@ export interface FramedOptions {
   /**
    * Counts an inbound connection against the listener's limit on unauthenticated connections, until `leave` is called.
    */
-  readonly stranger?: UnauthenticatedConnection;
+  readonly unauthenticated?: UnauthenticatedConnection;
   readonly onEnd: (end: DisconnectReason) => void;
 }
 
@@ -23,7 +23,7 @@ export interface FramedOptions {
 export function frameConnection(
   context: ComponentContext,
   connection: Connection,
-  { framing, user, stranger, onEnd }: FramedOptions,
+  { framing, user, unauthenticated: stranger, onEnd }: FramedOptions,
 ): FrameClient {
   const { remote } = connection;
   const framer = new Framer(framing, context.settings.messageBytesMax);
@@ -32,7 +32,7 @@ export function frameConnection(
   const client = new FrameClient(context, {
     remote,
     user,
-    stranger,
+    unauthenticated: stranger,
     hasDelimiter: framing.delimiter !== undefined,
     write: (frame) => {
       const bytes = framer.wrap(frame);
@@ -65,7 +65,7 @@ export function frameConnection(
       }
       if (error === undefined) return client.proceed();
       isClosed = true;
-      context.report('malformed', remote, error);
+      context.reportRefusal('malformed', remote, error);
       client.onEnd('protocol');
       connection.destroy();
     },
@@ -73,7 +73,7 @@ export function frameConnection(
     onClosed: (end) => {
       stranger?.leave();
       if (!isClosed && framer.waitingBytes > 0) {
-        context.report(
+        context.reportRefusal(
           'malformed',
           remote,
           `the connection ended ${framer.waitingBytes} bytes into a frame: check the option frame`,

@@ -26,7 +26,7 @@ export function createUdpService(context: ComponentContext, accept: Accept, sock
       const { paused, messageBytesMax } = context.settings;
       if (paused) context.reportDrop(from, pausedMessage);
       else if (bytes.length > messageBytesMax) {
-        context.report('malformed', from, `a datagram has more than ${messageBytesMax} bytes`);
+        context.reportRefusal('malformed', from, `a datagram has more than ${messageBytesMax} bytes`);
       } else {
         const client = clients.get(from) ?? open(from);
         client?.onFrame(bytes);

@@ -44,21 +44,21 @@ export class AnnouncedDevice {
    * If two entities share an object id, one gets its platform as a suffix. A switch and a sensor `power` become `power`
    * and `power_sensor`. If neither is a sensor, the suffix goes to the platform that sorts later.
    */
-  nameOf({ entity, platform, part, kind }: Binding): string {
+  nameOf({ entity: objectId, platform, part: attribute, kind }: Binding): string {
     // An empty object id marks a value of the whole device.
-    if (entity === '') return part ?? '';
-    const others = kind === 'event' ? [] : [...(this.#platforms.get(entity)?.keys() ?? [])];
-    const name = others.some((other) => rankOf(other) < rankOf(platform)) ? `${entity}_${platform}` : entity;
-    return part === undefined ? name : `${name}_${part}`;
+    if (objectId === '') return attribute ?? '';
+    const others = kind === 'event' ? [] : [...(this.#platforms.get(objectId)?.keys() ?? [])];
+    const name = others.some((other) => rankOf(other) < rankOf(platform)) ? `${objectId}_${platform}` : objectId;
+    return attribute === undefined ? name : `${name}_${attribute}`;
   }
 
   /** Whether entities of several platforms have this object id. */
-  isShared(entity: string): boolean {
-    return (this.#platforms.get(entity)?.size ?? 0) > 1;
+  isShared(objectId: string): boolean {
+    return (this.#platforms.get(objectId)?.size ?? 0) > 1;
   }
 
-  setAvailable(binding: Binding, isAvailable: boolean, connection: number): void {
-    this.#states.set(binding, { isAvailable, connection });
+  setAvailable(binding: Binding, isAvailable: boolean, connectionId: number): void {
+    this.#states.set(binding, { isAvailable, connection: connectionId });
   }
 
   /**
@@ -68,35 +68,39 @@ export class AnnouncedDevice {
    * - If it is a retained one that the broker replays, the retained messages of the other topics may still be on their
    *   way. All topics of the entity must then have confirmed it on the current connection.
    */
-  findAvailability(isLive: boolean, connection: number): boolean | undefined {
-    const find = (topic: Binding): boolean | undefined => {
-      const state = this.#states.get(topic);
-      return isLive || state?.connection === connection ? state?.isAvailable : undefined;
+  findAvailability(isLive: boolean, connectionId: number): boolean | undefined {
+    const findState = (binding: Binding): boolean | undefined => {
+      const state = this.#states.get(binding);
+      return isLive || state?.connection === connectionId ? state?.isAvailable : undefined;
     };
     let hasUnavailable = false;
-    for (const topics of this.#availabilityBindings.values()) {
-      const states = topics.map(find);
+    for (const availabilityBindings of this.#availabilityBindings.values()) {
+      const states = availabilityBindings.map(findState);
       // With Home Assistant's `availability_mode: any`, one topic is enough. Otherwise all must agree, and a topic
       // without a state agrees only for a live message.
-      if (topics[0]?.needsOne === true ? states.includes(true) : states.every((state) => state ?? isLive)) return true;
+      if (
+        availabilityBindings[0]?.needsOne === true ? states.includes(true) : states.every((state) => state ?? isLive)
+      ) {
+        return true;
+      }
       hasUnavailable ||= states.includes(false);
     }
     return hasUnavailable ? false : undefined;
   }
 
-  #updatePlatformCount({ kind, entity, platform }: Binding, change: number): void {
+  #updatePlatformCount({ kind, entity: objectId, platform }: Binding, change: number): void {
     if (kind !== 'property' && kind !== 'command') return;
-    const platforms = this.#platforms.get(entity) ?? new Map<string, number>();
+    const platforms = this.#platforms.get(objectId) ?? new Map<string, number>();
     const count = (platforms.get(platform) ?? 0) + change;
     if (count > 0) platforms.set(platform, count);
     else platforms.delete(platform);
-    if (platforms.size > 0) this.#platforms.set(entity, platforms);
-    else this.#platforms.delete(entity);
+    if (platforms.size > 0) this.#platforms.set(objectId, platforms);
+    else this.#platforms.delete(objectId);
   }
 }
 
-function keyOf({ platform, entity }: Binding): string {
-  return `${platform} ${entity}`;
+function keyOf({ platform, entity: objectId }: Binding): string {
+  return `${platform} ${objectId}`;
 }
 
 /** A sort key by which sensors come after all other platforms. */

@@ -48,13 +48,15 @@ export function readDiscovery(levels: readonly string[], rawConfig: Config): Dis
   const [platform = '', nodeId = '', objectId = nodeId] = levels;
   const config = expandAbbreviations(rawConfig);
   const device = [expandAbbreviations(config['device'])['identifiers']].flat().map(toText).find(isName) ?? nodeId;
-  const shared = Object.fromEntries(Object.entries(config).filter(([key]) => sharedKeys.test(key)));
+  const inheritedConfig = Object.fromEntries(Object.entries(config).filter(([key]) => sharedKeys.test(key)));
   const components = isRecord(config['components']) ? Object.entries(config['components']) : [];
   if (components.length > 500) return { device, bindings: [], faults: ['a device has up to 500 components'] };
   // The pseudo-platform `device` announces all entities of a device in one message, as its `components`.
   const entities =
     platform === 'device'
-      ? components.map(([name, component]) => [name, { ...shared, ...expandAbbreviations(component) }] as const)
+      ? components.map(
+          ([name, component]) => [name, { ...inheritedConfig, ...expandAbbreviations(component) }] as const,
+        )
       : [[objectId, { ...config, platform }] as const];
   const errors: string[] = [];
   const bindings = entities.flatMap(([name, entity]) => {
@@ -136,7 +138,7 @@ function readEntity(
   // A light with `schema: template` has all its values on one topic.
   for (const part of config['schema'] === 'template' && 'state_topic' in config ? lightParts : []) {
     if (`${part}_template` in config) {
-      add(config['state_topic'], { kind: 'property', part, convert: values.reader(part) });
+      add(config['state_topic'], { kind: 'property', part, convert: values.createStateDecoder(part) });
     }
   }
   // Availability is given either by `availability_topic` or as a list, so convert the former to a list entry.
@@ -145,10 +147,14 @@ function readEntity(
     topic: config['availability_topic'],
     value_template: config['availability_template'],
   };
-  const needsOne = config['availability_mode'] === 'any';
+  const isAnyTopicEnough = config['availability_mode'] === 'any';
   for (const entry of [singleAvailability, ...[config['availability']].flat().slice(0, 8).map(expandAbbreviations)]) {
     if (entry['topic'] === undefined) continue;
-    add(entry['topic'], { kind: 'availability', needsOne, convert: values.availability(entry) });
+    add(entry['topic'], {
+      kind: 'availability',
+      needsOne: isAnyTopicEnough,
+      convert: values.createAvailabilityDecoder(entry),
+    });
   }
   return bindings;
 }
@@ -161,14 +167,21 @@ function findUse(
   config: Config,
   values: EntityValues,
 ): (Pick<Binding, 'kind' | 'convert'> & Partial<Binding>) | undefined {
-  const [commandKey, target] =
+  const [commandKey, attribute] =
     /^(?:(\w{1,32})_)?command_topic$/.exec(key) ?? /^set_(position|fan_speed)_topic$/.exec(key) ?? [];
-  if (commandKey !== undefined) return { kind: 'command', part: target, convert: values.writer(key, target) };
+  if (commandKey !== undefined) {
+    return { kind: 'command', part: attribute, convert: values.createEncoder(key, attribute) };
+  }
   if (key === 'json_attributes_topic') {
     // Older releases of Zigbee2MQTT give each entity the whole state of the device as its attributes. An empty object
     // id assigns the value to the device instead of the entity, so that it is stored only once.
     const isWholeState = config[key] === config['state_topic'] && config['json_attributes_template'] === undefined;
-    return { kind: 'property', part: 'attributes', convert: values.attributes(), ...(isWholeState && { entity: '' }) };
+    return {
+      kind: 'property',
+      part: 'attributes',
+      convert: values.createAttributesDecoder(),
+      ...(isWholeState && { entity: '' }),
+    };
   }
   const [stateKey, part] =
     /^(?:(\w{1,32})_)?(?:state|status)_topic$/.exec(key) ??
@@ -177,5 +190,5 @@ function findUse(
   if (config['platform'] === 'event' || config['platform'] === 'device_automation') {
     return stateKey !== undefined || key === 'topic' ? { kind: 'event', part, convert: values.event() } : undefined;
   }
-  return stateKey === undefined ? undefined : { kind: 'property', part, convert: values.reader(part) };
+  return stateKey === undefined ? undefined : { kind: 'property', part, convert: values.createStateDecoder(part) };
 }

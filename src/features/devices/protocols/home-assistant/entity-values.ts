@@ -35,14 +35,14 @@ export class EntityValues {
   }
 
   /** Returns the decoder of an availability topic. It gives `true`, `false`, or `undefined` for an unknown payload. */
-  availability(entry: Config): ValueTemplate {
+  createAvailabilityDecoder(entry: Config): ValueTemplate {
     const template = this.#decodingTemplate(['value_template'], entry);
     const states = toStates(entry['payload_available'] ?? 'online', entry['payload_not_available'] ?? 'offline');
     return (input) => states.get(toText(template(input)).trim());
   }
 
   /** Returns the decoder for the state of the entity, or for a part such as `brightness`. */
-  reader(part: string | undefined): ValueTemplate {
+  createStateDecoder(part: string | undefined): ValueTemplate {
     // A device trigger announces a `payload`, and reacts only to messages that equal it.
     const { payload: trigger } = this.#config;
     const template = this.#decodingTemplate(this.#templateKeys(part));
@@ -65,7 +65,7 @@ export class EntityValues {
    * its event entities too.
    */
   event(): ValueTemplate {
-    const read = this.reader(undefined);
+    const read = this.createStateDecoder(undefined);
     return (input) => {
       const data = read(input) ?? undefined;
       const isEmpty = this.#platform === 'event' && isRecord(data) && (data['event_type'] ?? '') === '';
@@ -74,7 +74,7 @@ export class EntityValues {
   }
 
   /** Returns the decoder for `json_attributes_topic`. It gives an object, or `undefined` for any other result. */
-  attributes(): ValueTemplate {
+  createAttributesDecoder(): ValueTemplate {
     const template = this.#decodingTemplate(['json_attributes_template']);
     return (input) => {
       const value = template(input);
@@ -85,9 +85,9 @@ export class EntityValues {
   }
 
   /** Returns the encoder for a command topic such as `brightness_command_topic`. */
-  writer(key: string, part: string | undefined): ValueTemplate {
+  createEncoder(key: string, part: string | undefined): ValueTemplate {
     const { schema } = this.#config;
-    if (part === undefined && schema === 'template') return this.#lightWriter();
+    if (part === undefined && schema === 'template') return this.#createLightEncoder();
     const defaultTemplate = this.#findTemplate([key.replace(/topic$/, 'template')], this.#config);
     // The default template of a siren may ignore the value, and would then sound the siren when it should turn off.
     const offTemplate =
@@ -107,7 +107,7 @@ export class EntityValues {
   }
 
   /** A light with `schema: template` has one template for on, and one for off. */
-  #lightWriter(): ValueTemplate {
+  #createLightEncoder(): ValueTemplate {
     const [on, off] = ['on', 'off'].map((state) => this.#findTemplate([`command_${state}_template`], this.#config));
     return (input) => {
       const { value } = input;
@@ -164,10 +164,10 @@ export class EntityValues {
 
   /**
    * Returns the converter for string states. A numeric string becomes a number, unless that would lose meaningful
-   * digits, as in the version `1.10` and the code `007`. `isComputed` means that the string is the result of a
+   * digits, as in the version `1.10` and the code `007`. `isTemplateResult` means that the string is the result of a
    * template, and not the payload itself.
    */
-  #converterOf(part: string | undefined): (text: string, isComputed: boolean) => unknown {
+  #converterOf(part: string | undefined): (text: string, isTemplateResult: boolean) => unknown {
     const config = this.#config;
     const platform = this.#platform;
     if (platform === 'text' || platform === 'select') return (text) => text;
@@ -176,9 +176,9 @@ export class EntityValues {
       platform === 'number' ||
       ['unit_of_measurement', 'state_class', 'device_class'].some((key) => (config[key] ?? '') !== '');
     const isVersion = /version|firmware|revision/i.test(`${this.#name} ${toText(config['name'])}`);
-    return (text, isComputed) => {
+    return (text, isTemplateResult) => {
       // Home Assistant treats these as "no value". ESPHome sends `nan` for a sensor that has failed.
-      if ((isComputed && text === 'None') || (isMeasured && /^(?:nan|none)$/i.test(text))) return null;
+      if ((isTemplateResult && text === 'None') || (isMeasured && /^(?:nan|none)$/i.test(text))) return null;
       const number = findNumber(text);
       if (number === undefined) return findJson(text) ?? text;
       // A number cannot hold this many digits exactly.

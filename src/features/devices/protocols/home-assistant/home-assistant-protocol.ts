@@ -27,7 +27,7 @@ import { type LastPayload, LastPayloads } from './last-payloads.js';
 import { StateReading } from './state-reading.js';
 
 /** A parsed discovery message, with its raw payload and the connection on which it arrived. */
-interface Announced extends Discovery {
+interface Announcement extends Discovery {
   readonly text: string;
   readonly connection: number;
 }
@@ -36,7 +36,7 @@ interface Announced extends Discovery {
  * The protocol of devices that announce their topics through Home Assistant's MQTT discovery. Each entity becomes a
  * property, and also a command if it can be set.
  *
- * A discovery message creates bindings, which map a topic to an entity of a device. `#announced`, `#byTopic` and
+ * A discovery message creates bindings, which map a topic to an entity of a device. `#announcements`, `#bindingsByTopic` and
  * `#devices` index the same bindings, and change only in `#add` and `#remove`. The state is local to this instance, so
  * one node must receive all messages (`needsAllMessages`).
  *
@@ -59,18 +59,18 @@ export class HomeAssistantProtocol implements DeviceProtocol {
    * The discovery messages, by topic after the prefix. They outlive connections, because many devices announce
    * themselves only once.
    */
-  readonly #announced = new Map<string, Announced & { readonly bytes: number }>();
-  readonly #byTopic = new Map<string, Set<Binding>>();
+  readonly #announcements = new Map<string, Announcement & { readonly bytes: number }>();
+  readonly #bindingsByTopic = new Map<string, Set<Binding>>();
   readonly #devices = new Map<string, AnnouncedDevice>();
   readonly #payloads = new LastPayloads();
   /** Clients that have subscribed to the status topic, and announce themselves when they receive `online` on it. */
-  readonly #awaitingStatus = new WeakSet<DeviceClient>();
+  readonly #statusSubscribers = new WeakSet<DeviceClient>();
   /** The filters with which retained discovery messages are requested from the broker. */
   readonly #discoveryReplayRequest: RetainedWish;
   /** Clients that have announced something, or for which the retained announcements were requested. */
   readonly #clientsWithDiscovery = new WeakSet<DeviceClient>();
-  /** Estimated memory of `#announced`, at most `announcedBytesMax`. */
-  #bytes = 0;
+  /** Estimated memory of `#announcements`, at most `announcedBytesMax`. */
+  #announcementBytes = 0;
   /** Cached result of `listAnnounced`. Cleared whenever an announcement changes. */
   #owners: readonly TopicOwner[] | undefined;
 
@@ -92,7 +92,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
 
   /** Lists each announced topic with the device that it belongs to, or `*` if several devices use it. */
   readonly listAnnounced = (): readonly TopicOwner[] =>
-    (this.#owners ??= Array.from(this.#byTopic, ([topic, bindings]) => {
+    (this.#owners ??= Array.from(this.#bindingsByTopic, ([topic, bindings]) => {
       const ids = new Set(Array.from(bindings, ({ device }) => device));
       const [id] = ids.size === 1 ? ids : ['*'];
       return { topic, device: `${product}/${id}`, isAnnounced: true };
@@ -101,22 +101,22 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     const { topic, isRetained = false } = message;
     const subtopic = topic.startsWith(this.#prefix) ? topic.slice(this.#prefix.length) : '';
-    if (/^(?:[^/]{1,128}\/){2,3}config$/.test(subtopic)) return this.#announce(subtopic, message, client);
-    const bindings = this.#byTopic.get(topic);
+    if (/^(?:[^/]{1,128}\/){2,3}config$/.test(subtopic)) return this.#decodeAnnouncement(subtopic, message, client);
+    const bindings = this.#bindingsByTopic.get(topic);
     // Ignore a retained message if a live one has arrived on the topic, because the retained one can be older. Only
     // live payloads have `arrivedMs`.
     if (isRetained && this.#payloads.find(client, topic)?.arrivedMs !== undefined) return bindings ? [] : unknownTopic;
     const last = this.#cachePayload(
       message,
       client,
-      bindings !== undefined || isRetained ? payloadBytesMax : unknownBytesMax,
+      bindings !== undefined || isRetained ? payloadBytesMax : unannouncedPayloadBytesMax,
     );
     if (bindings !== undefined) return this.#decodeState(bindings, last, client);
     // The topic is unknown, but the device may have announced it before this node started, or at another node. So ask
     // the broker once per client to replay the retained announcements.
     if (!this.#clientsWithDiscovery.has(client)) client.replayRetained?.(this.#discoveryReplayRequest);
     this.#clientsWithDiscovery.add(client);
-    if (!this.#awaitingStatus.delete(client)) return unknownTopic;
+    if (!this.#statusSubscribers.delete(client)) return unknownTopic;
     // Send Home Assistant's birth message, which makes the client announce its entities again.
     return { kind: 'send', message: { topic: this.#statusTopic, payload: textToBytes('online'), qos: 0, headers: {} } };
   }
@@ -127,7 +127,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
 
   /** Grants every filter, because a device may subscribe to its command topics before it announces them. */
   grantsFilter(filter: string, client: DeviceClient): boolean {
-    if (filter === this.#statusTopic) this.#awaitingStatus.add(client);
+    if (filter === this.#statusTopic) this.#statusSubscribers.add(client);
     return true;
   }
 
@@ -164,16 +164,20 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     bytesMax: number,
   ): LastPayload | undefined {
     const arrivedMs = isRetained === true ? undefined : this.#clock.wallMs();
-    const connection = this.#payloads.numberOf(client);
+    const connection = this.#payloads.connectionIdOf(client);
     const last = payload.length > bytesMax ? undefined : { text: bytesToText(payload), connection, arrivedMs };
     if (topic.length <= 256) this.#payloads.set(client, topic, payload.length === 0 ? undefined : last);
     return last;
   }
 
   /** Handles a discovery message. `subtopic` is its topic after the prefix. */
-  #announce(subtopic: string, { payload, isRetained = false }: TransportMessage, client: DeviceClient): Decoded {
+  #decodeAnnouncement(
+    subtopic: string,
+    { payload, isRetained = false }: TransportMessage,
+    client: DeviceClient,
+  ): Decoded {
     const text = payload.length > payloadBytesMax ? undefined : bytesToText(payload);
-    const [before, connection] = [this.#announced.get(subtopic), this.#payloads.numberOf(client)];
+    const [before, connection] = [this.#announcements.get(subtopic), this.#payloads.connectionIdOf(client)];
     // Ignore a duplicate. A listener that connects to an external broker may fetch the retained messages a second time,
     // in case the broker has dropped some.
     if (isRetained && before?.connection === connection && before.text === text) return [];
@@ -190,12 +194,12 @@ export class HomeAssistantProtocol implements DeviceProtocol {
    * Replaces the announcement on a topic, or removes it if `next` is undefined. `isNew` means that the topic had no
    * announcement and the message is not retained.
    */
-  #replace(subtopic: string, next: Announced | undefined, client: DeviceClient, isNew: boolean): Decoded {
-    const before = this.#announced.get(subtopic);
+  #replace(subtopic: string, next: Announcement | undefined, client: DeviceClient, isNew: boolean): Decoded {
+    const before = this.#announcements.get(subtopic);
     if ([before, next].some((one) => one !== undefined && !client.allows(toRef(one.device)))) {
       return payloadError('the client may not speak for the device of this discovery message');
     }
-    this.#awaitingStatus.delete(client);
+    this.#statusSubscribers.delete(client);
     this.#clientsWithDiscovery.add(client);
     this.#owners = undefined;
     this.#remove(subtopic);
@@ -214,17 +218,22 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   }
 
   /** Indexes a discovery message. Returns the reason if there is no capacity. */
-  #add(subtopic: string, discovery: Announced): string | undefined {
+  #add(subtopic: string, discovery: Announcement): string | undefined {
     const { bindings, device: id } = discovery;
     const device = this.#devices.get(id) ?? new AnnouncedDevice();
     // 500 bytes is the estimated overhead of the entry and of each binding.
     const bytes = discovery.text.length + 500 * (bindings.length + 1);
-    if (this.#bytes + bytes > announcedBytesMax) return 'the discovery messages take more than 64 MiB; remove old ones';
+    if (this.#announcementBytes + bytes > announcedBytesMax) {
+      return 'the discovery messages take more than 64 MiB; remove old ones';
+    }
     if (device.bindings.size + bindings.length > bindingsMax) return `${id} announces more than ${bindingsMax} topics`;
-    this.#bytes += bytes;
-    this.#announced.set(subtopic, { ...discovery, bytes });
+    this.#announcementBytes += bytes;
+    this.#announcements.set(subtopic, { ...discovery, bytes });
     for (const binding of bindings) {
-      this.#byTopic.set(binding.topic, (this.#byTopic.get(binding.topic) ?? new Set<Binding>()).add(binding));
+      this.#bindingsByTopic.set(
+        binding.topic,
+        (this.#bindingsByTopic.get(binding.topic) ?? new Set<Binding>()).add(binding),
+      );
       this.#devices.set(id, device);
       device.add(binding);
     }
@@ -232,14 +241,14 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   }
 
   #remove(subtopic: string): void {
-    const { bindings = [], bytes = 0 } = this.#announced.get(subtopic) ?? {};
-    this.#announced.delete(subtopic);
-    this.#bytes -= bytes;
+    const { bindings = [], bytes = 0 } = this.#announcements.get(subtopic) ?? {};
+    this.#announcements.delete(subtopic);
+    this.#announcementBytes -= bytes;
     for (const binding of bindings) {
-      const [readers, device] = [this.#byTopic.get(binding.topic), this.#devices.get(binding.device)];
-      readers?.delete(binding);
+      const [topicBindings, device] = [this.#bindingsByTopic.get(binding.topic), this.#devices.get(binding.device)];
+      topicBindings?.delete(binding);
       device?.delete(binding);
-      if (readers?.size === 0) this.#byTopic.delete(binding.topic);
+      if (topicBindings?.size === 0) this.#bindingsByTopic.delete(binding.topic);
       if (device?.bindings.size === 0) this.#devices.delete(binding.device);
     }
   }
@@ -259,20 +268,21 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     const device = this.#devices.get(id);
     if (device === undefined) return [];
     const nowMs = this.#clock.wallMs();
-    const staleReading = new StateReading(this.#devices, false, nowMs);
+    const retainedReading = new StateReading(this.#devices, false, nowMs);
     const liveReading = new StateReading(this.#devices, true, nowMs);
-    const shared = new Set(bindings.map(({ entity }) => entity).filter((entity) => device.isShared(entity)));
+    const sharedObjectIds = new Set(bindings.map(({ entity }) => entity).filter((entity) => device.isShared(entity)));
     // A new entity can take the property name of another one with the same object id. When a switch `power` is
     // announced, the sensor `power` becomes `power_sensor`. So clear the properties of all such entities, and read
     // their values again under the new names.
-    const renamedBindings = shared.size === 0 ? [] : [...device.bindings].filter(({ entity }) => shared.has(entity));
-    for (const binding of renamedBindings) if (binding.kind === 'property') staleReading.clear(binding);
+    const renamedBindings =
+      sharedObjectIds.size === 0 ? [] : [...device.bindings].filter(({ entity }) => sharedObjectIds.has(entity));
+    for (const binding of renamedBindings) if (binding.kind === 'property') retainedReading.clear(binding);
     for (const binding of new Set([...renamedBindings, ...bindings])) {
       const last = binding.kind === 'event' ? undefined : this.#payloads.find(client, binding.topic);
       const isRecent = isNew && nowMs - (last?.arrivedMs ?? -Infinity) < recentMs;
-      if (last !== undefined) (isRecent ? liveReading : staleReading).read(binding, last);
+      if (last !== undefined) (isRecent ? liveReading : retainedReading).read(binding, last);
     }
-    return [...staleReading.toItems(product), ...liveReading.toItems(product)];
+    return [...retainedReading.toItems(product), ...liveReading.toItems(product)];
   }
 
   #decodeState(bindings: ReadonlySet<Binding>, payload: LastPayload | undefined, client: DeviceClient): Decoded {
@@ -291,7 +301,7 @@ const payloadBytesMax = 64 * 1024;
 /**
  * Max cached size of a live message on a topic that nobody has announced. Most such messages belong to other programs.
  */
-const unknownBytesMax = 4096;
+const unannouncedPayloadBytesMax = 4096;
 const recentMs = 10_000;
 const announcedBytesMax = 64 * 1024 * 1024;
 const bindingsMax = 2000;

@@ -3,7 +3,7 @@ import type { DeviceClient } from '../../api/device.js';
 /** A cached message that an entity can decode later. */
 export interface LastPayload {
   readonly text: string;
-  /** The id of its connection, from `numberOf`. */
+  /** The id of its connection, from `connectionIdOf`. */
   readonly connection: number;
   /** The time of arrival. `undefined` for a retained message, whose age is unknown. */
   readonly arrivedMs: number | undefined;
@@ -42,14 +42,14 @@ export class LastPayloads {
   }
 
   /** Returns a numeric id for a client. Unlike a reference, the id does not keep the client in memory. */
-  numberOf(client: DeviceClient): number {
+  connectionIdOf(client: DeviceClient): number {
     const number = this.#clientIds.get(client) ?? (this.#lastClientId += 1);
     this.#clientIds.set(client, number);
     return number;
   }
 
   #keyOf(client: DeviceClient, topic: string): string {
-    return `${this.numberOf(client)} ${topic}`;
+    return `${this.connectionIdOf(client)} ${topic}`;
   }
 }
 

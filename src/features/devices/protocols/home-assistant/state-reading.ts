@@ -10,12 +10,12 @@ import type { TemplateInput } from './value-template.js';
 const failingBindings = new WeakSet<Binding>();
 
 /** The changes that one message makes to one device. */
-interface Update {
+interface DeviceChanges {
   readonly values: Map<string, unknown>;
   readonly events: [name: string, data: unknown][];
-  readonly faults: string[];
+  readonly errors: string[];
   /** The connection that has reported the device's availability. Undefined if the message did not. */
-  connection: number | undefined;
+  availabilityConnectionId: number | undefined;
 }
 
 /**
@@ -36,7 +36,7 @@ export class StateReading {
    */
   readonly #budget = { steps: 100_000 };
   readonly #inputs = new Map<LastPayload, TemplateInput>();
-  readonly #updates = new Map<string, Update>();
+  readonly #updates = new Map<string, DeviceChanges>();
 
   constructor(devices: ReadonlyMap<string, AnnouncedDevice>, isLive: boolean, nowMs: number) {
     this.#devices = devices;
@@ -54,7 +54,7 @@ export class StateReading {
     else if (binding.kind === 'event') update.events.push([device.nameOf(binding), value]);
     else {
       device.setAvailable(binding, value === true, payload.connection);
-      update.connection = payload.connection;
+      update.availabilityConnectionId = payload.connection;
     }
   }
 
@@ -73,7 +73,7 @@ export class StateReading {
 
   toItems(product: string): DecodedItem[] {
     const items: DecodedItem[] = [];
-    for (const [id, { values, events, faults, connection }] of this.#updates) {
+    for (const [id, { values, events, errors: faults, availabilityConnectionId: connection }] of this.#updates) {
       const device = { product, id };
       // `retainedAs` marks an item as retained. The gateway keeps one retained state for each distinct value of it,
       // normally the topic. Here the result already combines all topics of the device, so all items use one constant,
@@ -105,14 +105,19 @@ export class StateReading {
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error;
       const why = `the template of ${binding.entity} has failed: ${withoutCode(error.message)}`;
-      if (!failingBindings.has(binding)) this.#updateOf(binding).faults.push(why);
+      if (!failingBindings.has(binding)) this.#updateOf(binding).errors.push(why);
       failingBindings.add(binding);
       return undefined;
     }
   }
 
-  #updateOf({ device }: Binding): Update {
-    const update = this.#updates.get(device) ?? { values: new Map(), events: [], faults: [], connection: undefined };
+  #updateOf({ device }: Binding): DeviceChanges {
+    const update = this.#updates.get(device) ?? {
+      values: new Map(),
+      events: [],
+      errors: [],
+      availabilityConnectionId: undefined,
+    };
     this.#updates.set(device, update);
     return update;
   }

@@ -71,12 +71,12 @@ export class Birth {
     origin: DeviceOrigin,
     sentAt: WireInteger,
     isBirth: boolean,
-  ): { readonly reports: DeviceMessage[]; readonly unknown: number } {
+  ): { readonly reports: DeviceMessage[]; readonly unknownCount: number } {
     const groups: ReportGroup[] = [];
-    let unknown = 0;
+    let unknownCount = 0;
     for (const metric of metrics) {
       const declared = this.#identify(metric);
-      if (declared === undefined) unknown += 1;
+      if (declared === undefined) unknownCount += 1;
       else if (declared.name !== 'bdSeq') {
         const value = readMetricValue(metric, declared);
         if (value === undefined) continue;
@@ -96,7 +96,7 @@ export class Birth {
       ...(hasTemplate && (!isBirth || quality.size > 0) && { partial: true }),
       ...(quality.size > 0 && { quality: Object.fromEntries(quality) }),
     });
-    return { reports: groups.map(toReport), unknown };
+    return { reports: groups.map(toReport), unknownCount };
   }
 
   /**
@@ -112,7 +112,7 @@ export class Birth {
 /** The metrics that form one report. */
 interface ReportGroup {
   time: number;
-  readonly isStored: boolean;
+  readonly isHistorical: boolean;
   readonly values: Map<string, unknown>;
   readonly quality: Map<string, ValueQuality>;
   /** One of the values is a template, a metric with members. */
@@ -125,13 +125,13 @@ interface ReportGroup {
  */
 function groupFor(groups: ReportGroup[], metric: WireMessage, name: string, sentAt: WireInteger): ReportGroup {
   const time = Number(metric.integer(metricFields.timestamp) ?? sentAt);
-  const isStored = metric.integer(metricFields.isHistorical) === 1;
+  const isHistorical = metric.integer(metricFields.isHistorical) === 1;
   const last = groups.at(-1);
-  if (last?.isStored === isStored && !last.values.has(name) && (!isStored || last.time === time)) {
+  if (last?.isHistorical === isHistorical && !last.values.has(name) && (!isHistorical || last.time === time)) {
     last.time = Math.max(last.time, time);
     return last;
   }
-  const group = { time, isStored, values: new Map(), quality: new Map(), hasTemplate: false };
+  const group = { time, isHistorical, values: new Map(), quality: new Map(), hasTemplate: false };
   groups.push(group);
   return group;
 }

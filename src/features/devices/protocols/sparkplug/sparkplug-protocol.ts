@@ -29,16 +29,16 @@ import { openPayload, readInParts, runSteps, type Steps } from './payload-parts.
 import { type WireInteger, type WireMessage, writeField } from './protobuf.js';
 
 /** The edge nodes of one connection, by `group/node`. */
-interface Edges {
-  readonly byName: Map<string, Edge>;
+interface ConnectionState {
+  readonly byName: Map<string, EdgeNode>;
   /** Estimated memory of the edge nodes and their births. At most `birthBytesMax`. */
   bytes: number;
 }
 
 /** State of one edge node. */
-interface Edge {
+interface EdgeNode {
   /** All edge nodes of the same connection, which share one memory budget. */
-  readonly all: Edges;
+  readonly connectionState: ConnectionState;
   /** Current births of the edge node and of its devices, by device id. */
   readonly births: Map<string, Birth>;
   /** Birth/death sequence number of the last NBIRTH. An NDEATH with another number belongs to an earlier session. */
@@ -46,7 +46,7 @@ interface Edge {
   /** Sequence number of the last message, used to detect gaps. */
   seq?: WireInteger | undefined;
   /** Time of the last rebirth request. */
-  askedAtMs: number;
+  rebirthRequestedAtMs: number;
 }
 
 /**
@@ -72,7 +72,7 @@ export class SparkplugProtocol implements DeviceProtocol {
   readonly needsAllMessages = true;
   readonly hostState: HostState | undefined;
   readonly #clock: { wallMs(): number };
-  readonly #clients = new WeakMap<DeviceClient, Edges>();
+  readonly #clients = new WeakMap<DeviceClient, ConnectionState>();
 
   constructor(clock: { wallMs(): number }, hostId?: string) {
     this.hostState = hostId === undefined ? undefined : createHostState(hostId);
@@ -91,8 +91,8 @@ export class SparkplugProtocol implements DeviceProtocol {
     // rebirth, which an edge node that is alive will send.
     const node = parsedTopic.origin.via ?? parsedTopic.origin.device;
     const edges = this.#clients.get(client);
-    if (edges !== undefined && edges.bytes + edgeBytes > birthBytesMax) return payloadError(birthsFullMessage);
-    const edge = this.#edgeOf(client, node);
+    if (edges !== undefined && edges.bytes + edgeNodeBytes > birthBytesMax) return payloadError(birthsFullMessage);
+    const edge = this.#edgeNodeOf(client, node);
     return edge.births.has(node.id) ? [] : this.#requestRebirth(edge, node);
   }
 
@@ -133,22 +133,22 @@ export class SparkplugProtocol implements DeviceProtocol {
     const { type, origin } = parsedTopic;
     const node = origin.via ?? origin.device;
     const message = yield* openPayload(payload);
-    const { birth, bdSeq } = type.endsWith('DATA') ? {} : yield* readAnnouncement(type, message);
-    const edge = this.#edgeOf(client, node);
+    const { birth, bdSeq } = type.endsWith('DATA') ? {} : yield* readBirthAndBdSeq(type, message);
+    const edge = this.#edgeNodeOf(client, node);
     if (type === 'NDEATH') return readDeath(edge, origin, bdSeq);
     const seq = message.integer(payloadFields.seq);
     const hasGap = type !== 'NBIRTH' && isGap(edge.seq, seq);
     edge.seq = seq;
     if (type === 'NBIRTH') edge.bdSeq = bdSeq;
-    const changes = applyBirthOrDeath(edge, parsedTopic, birth);
+    const presenceItems = applyBirthOrDeath(edge, parsedTopic, birth);
     const leadingItems =
-      hasGap || !edge.births.has(node.id) ? [...this.#requestRebirth(edge, node), ...changes] : changes;
+      hasGap || !edge.births.has(node.id) ? [...this.#requestRebirth(edge, node), ...presenceItems] : presenceItems;
     return type === 'DDEATH' ? leadingItems : yield* this.#readValues(edge, parsedTopic, message, [...leadingItems]);
   }
 
   /** Decodes the metrics into reports. The items in `leadingItems` are emitted before the first report. */
   *#readValues(
-    edge: Edge,
+    edge: EdgeNode,
     { type, origin }: ParsedTopic,
     message: WireMessage,
     leadingItems: DecodedItem[],
@@ -161,7 +161,7 @@ export class SparkplugProtocol implements DeviceProtocol {
       birth === undefined
         ? [...requestRebirth(), ...leadingItems]
         : yield* readInParts(message, (metrics) => {
-            const { reports, unknown } = birth.read(metrics, origin, sentAt, type.endsWith('BIRTH'));
+            const { reports, unknownCount: unknown } = birth.read(metrics, origin, sentAt, type.endsWith('BIRTH'));
             areMetricsKnown = unknown === 0;
             return [...(areMetricsKnown ? [] : requestRebirth()), ...leadingItems.splice(0), ...reports];
           });
@@ -172,20 +172,20 @@ export class SparkplugProtocol implements DeviceProtocol {
       : payloadError('its birth is not known; the edge node was asked for a rebirth');
   }
 
-  #requestRebirth(edge: Edge, node: DeviceRef): readonly DecodedItem[] {
+  #requestRebirth(edge: EdgeNode, node: DeviceRef): readonly DecodedItem[] {
     const nowMs = this.#clock.wallMs();
-    if (Math.abs(nowMs - edge.askedAtMs) < rebirthPauseMs) return [];
-    edge.askedAtMs = nowMs;
+    if (Math.abs(nowMs - edge.rebirthRequestedAtMs) < rebirthPauseMs) return [];
+    edge.rebirthRequestedAtMs = nowMs;
     return [{ kind: 'send', message: this.#encodeRebirth(node) }];
   }
 
-  #edgeOf(client: DeviceClient, { product, id }: DeviceRef): Edge {
-    const edges = this.#clients.get(client) ?? { byName: new Map<string, Edge>(), bytes: 0 };
+  #edgeNodeOf(client: DeviceClient, { product, id }: DeviceRef): EdgeNode {
+    const edges = this.#clients.get(client) ?? { byName: new Map<string, EdgeNode>(), bytes: 0 };
     this.#clients.set(client, edges);
     let edge = edges.byName.get(`${product}/${id}`);
     if (edge === undefined) {
-      reserve(edges, edgeBytes);
-      edge = { all: edges, births: new Map(), askedAtMs: -Infinity };
+      reserve(edges, edgeNodeBytes);
+      edge = { connectionState: edges, births: new Map(), rebirthRequestedAtMs: -Infinity };
       edges.byName.set(`${product}/${id}`, edge);
     }
     return edge;
@@ -207,8 +207,8 @@ export class SparkplugProtocol implements DeviceProtocol {
 }
 
 const rebirthPauseMs = 5000;
-/** Estimated memory of one `Edge`, without its births. */
-const edgeBytes = 600;
+/** Estimated memory of one `EdgeNode`, without its births. */
+const edgeNodeBytes = 600;
 const birthBytesMax = 64 * 1024 * 1024;
 const birthsFullMessage = 'the births of this connection take more than 64 MiB';
 const unknownTopic: DeviceFault = {
@@ -237,7 +237,7 @@ function isGap(last: WireInteger | undefined, next: WireInteger | undefined): bo
  * Applies a birth or a device's death, and returns the change of online state. An NBIRTH discards all earlier births.
  */
 function applyBirthOrDeath(
-  edge: Edge,
+  edge: EdgeNode,
   { type, origin }: ParsedTopic,
   birth: Birth | undefined,
 ): readonly DecodedItem[] {
@@ -245,7 +245,7 @@ function applyBirthOrDeath(
   const { id } = origin.device;
   deleteBirths(edge, type === 'NBIRTH' ? edge.births.keys() : [id]);
   if (birth === undefined) return [{ kind: 'offline', ...origin }];
-  reserve(edge.all, birth.bytes);
+  reserve(edge.connectionState, birth.bytes);
   edge.births.set(id, birth);
   return [{ kind: 'online', ...origin }];
 }
@@ -254,11 +254,11 @@ function applyBirthOrDeath(
  * Handles an NDEATH, which an edge node registers as its MQTT will. The broker can publish the will of an earlier
  * connection after the edge node has reconnected, so it is ignored unless its `bdSeq` matches that of the last birth.
  */
-function readDeath(edge: Edge, origin: DeviceOrigin, bdSeq: unknown): Decoded {
+function readDeath(edge: EdgeNode, origin: DeviceOrigin, bdSeq: unknown): Decoded {
   if (bdSeq !== undefined && edge.bdSeq !== undefined && bdSeq !== edge.bdSeq) return [];
   deleteBirths(edge, edge.births.keys());
-  edge.all.byName.delete(`${origin.device.product}/${origin.device.id}`);
-  edge.all.bytes -= edgeBytes;
+  edge.connectionState.byName.delete(`${origin.device.product}/${origin.device.id}`);
+  edge.connectionState.bytes -= edgeNodeBytes;
   return { kind: 'offline', ...origin };
 }
 
@@ -266,7 +266,7 @@ function readDeath(edge: Edge, origin: DeviceOrigin, bdSeq: unknown): Decoded {
  * Reads the metric declarations of a birth message, and the `bdSeq` of an NBIRTH or NDEATH. All declarations are read
  * before the device goes online, because queued commands are sent at that moment, and need the types of the metrics.
  */
-function* readAnnouncement(type: string, message: WireMessage): Steps<{ birth?: Birth | undefined; bdSeq?: unknown }> {
+function* readBirthAndBdSeq(type: string, message: WireMessage): Steps<{ birth?: Birth | undefined; bdSeq?: unknown }> {
   const birth = type.endsWith('BIRTH') ? new Birth() : undefined;
   let bdSeq: unknown;
   yield* readInParts(message, (metrics) => {
@@ -279,14 +279,14 @@ function* readAnnouncement(type: string, message: WireMessage): Steps<{ birth?: 
   return { birth, bdSeq };
 }
 
-function deleteBirths({ births, all }: Edge, ids: Iterable<string>): void {
+function deleteBirths({ births, connectionState: all }: EdgeNode, ids: Iterable<string>): void {
   for (const id of ids) {
     all.bytes -= births.get(id)?.bytes ?? 0;
     births.delete(id);
   }
 }
 
-function reserve(edges: Edges, bytes: number): void {
+function reserve(edges: ConnectionState, bytes: number): void {
   if (edges.bytes + bytes > birthBytesMax) {
     throw new ClusterError('overloaded', birthsFullMessage);
   }

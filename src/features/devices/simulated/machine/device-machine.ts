@@ -88,7 +88,7 @@ export class DeviceMachine {
   #isSubscribedToChunks = false;
   #update: DeviceUpdate | undefined;
   /** Last update progress, until the broker acknowledges it. It is resent after a reconnect. */
-  #unconfirmed: UpdateProgress | undefined;
+  #unconfirmedProgress: UpdateProgress | undefined;
   /** Failure of the last update. It is resent if the same order arrives again. */
   #updateFailure: UpdateProgress | undefined;
 
@@ -148,7 +148,7 @@ export class DeviceMachine {
     if (product.events !== undefined) this.#eventMs = nowMs + eventEveryMs * (1 - drawUnit(this.#random));
     this.#effects.emit({ kind: 'online' });
     this.#report(at, true);
-    if (this.#unconfirmed !== undefined) this.#sendProgress(this.#unconfirmed);
+    if (this.#unconfirmedProgress !== undefined) this.#sendProgress(this.#unconfirmedProgress);
     return this.#update?.resume(nowMs);
   }
 
@@ -167,7 +167,7 @@ export class DeviceMachine {
   }
 
   confirmed(mark: object): void {
-    if (mark === this.#unconfirmed) this.#unconfirmed = undefined;
+    if (mark === this.#unconfirmedProgress) this.#unconfirmedProgress = undefined;
   }
 
   /** Handles a message from the broker. The payload is valid only during the call. */
@@ -264,7 +264,7 @@ export class DeviceMachine {
     else {
       if (current?.isEnded === false) {
         current.end();
-        this.#unconfirmed = undefined;
+        this.#unconfirmedProgress = undefined;
         effects.emit({ kind: 'replaced', id: current.order.id });
       }
       if (order.version === this.values.version) this.#report(at, true);
@@ -288,7 +288,7 @@ export class DeviceMachine {
       },
       installed: (atMs) => {
         this.values.version = order.version;
-        this.#unconfirmed = undefined;
+        this.#unconfirmedProgress = undefined;
         effects.emit({ kind: 'updated', id: order.id });
         this.#restart(atMs);
       },
@@ -307,7 +307,7 @@ export class DeviceMachine {
   }
 
   #sendProgress(progress: UpdateProgress): void {
-    this.#unconfirmed = progress;
+    this.#unconfirmedProgress = progress;
     if (this.#state === 'online') this.#effects.publish(`${this.name}/event/firmware`, toJson(progress), 1, progress);
   }
 

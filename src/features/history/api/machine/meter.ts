@@ -11,11 +11,11 @@
  */
 
 /** A drop of at most this fraction of the previous reading is noise, and not a reset. */
-const noiseMax = 0.1;
+const noiseFractionMax = 0.1;
 /** A jump of more than this many times the meter's previous increase is implausible as consumption. */
-const stepsMax = 10;
+const jumpFactorMax = 10;
 /**
- * A higher `stepsMax`, so that fewer jumps count as implausible. It is used if other readings suggest that the jump is
+ * A higher `jumpFactorMax`, so that fewer jumps count as implausible. It is used if other readings suggest that the jump is
  * real, or if the typical increase is only a guess.
  */
 const strictJumpFactorMax = 1000;
@@ -25,7 +25,7 @@ const strictJumpFactorMax = 1000;
  */
 const nearZeroJumpMin = 100;
 
-/** The state of one meter. Pass each reading to `undo`, and then to `advance`. */
+/** The state of one meter. Pass each reading to `undoWrongReadings`, and then to `applyReading`. */
 export interface Meter {
   /** Baseline from which the next increase is counted. */
   from: number;
@@ -43,68 +43,84 @@ export interface Meter {
  * Rolls the meter back if `reading` shows that earlier readings were wrong. Returns the consumption that was counted
  * for them, which the caller must subtract.
  */
-export function undo(meter: Meter, reading: number): number {
-  const { from, total, before, step = 0 } = meter;
+export function undoWrongReadings(meter: Meter, reading: number): number {
+  const { from: baseline, total: readingBeforeReset, before: readingBeforeIncrease, step: lastIncrease = 0 } = meter;
   // The presumed reset was a wrong reading. Consumption since then was counted from 0 up to the current baseline, so
   // the baseline is the amount to subtract.
-  if (total !== undefined && isBackAtOldTotal(total, meter, reading)) {
-    Object.assign(meter, { from: total, total: undefined, before: undefined });
-    return from;
+  if (readingBeforeReset !== undefined && isBackAtOldTotal(readingBeforeReset, meter, reading)) {
+    Object.assign(meter, { from: readingBeforeReset, total: undefined, before: undefined });
+    return baseline;
   }
-  if (before === undefined) return 0;
-  if (isAfterSpike(before, meter, reading)) {
-    Object.assign(meter, { from: before, step: meter.earlierStep, before: undefined });
-    return step;
+  if (readingBeforeIncrease === undefined) return 0;
+  if (isAfterSpike(readingBeforeIncrease, meter, reading)) {
+    Object.assign(meter, { from: readingBeforeIncrease, step: meter.earlierStep, before: undefined });
+    return lastIncrease;
   }
   // A meter may report 0 or -1 until it has a real reading. If the jump from there is far larger than the increase that
   // follows it, that jump was not consumption.
-  const wasPlaceholder = (before === 0 || before === -1) && (meter.earlierStep ?? 0) === 0;
-  return wasPlaceholder && reading > from && step > strictJumpFactorMax * (reading - from) ? step : 0;
+  const wasPlaceholder =
+    (readingBeforeIncrease === 0 || readingBeforeIncrease === -1) && (meter.earlierStep ?? 0) === 0;
+  return wasPlaceholder && reading > baseline && lastIncrease > strictJumpFactorMax * (reading - baseline)
+    ? lastIncrease
+    : 0;
 }
 
 /** Whether the meter jumps back to its old total, which shows that the presumed reset was a wrong reading. */
-function isBackAtOldTotal(total: number, { from, step, before }: Meter, reading: number): boolean {
+function isBackAtOldTotal(
+  readingBeforeReset: number,
+  { from: baseline, step: lastIncrease, before: readingBeforeIncrease }: Meter,
+  reading: number,
+): boolean {
   // The meter has never risen, so its typical increase is unknown. Use the rise above the old total in its place.
-  if (step === undefined) return reading > total && reading - from > strictJumpFactorMax * (reading - total);
+  if (lastIncrease === undefined) {
+    return reading > readingBeforeReset && reading - baseline > strictJumpFactorMax * (reading - readingBeforeReset);
+  }
   // The jump must be too large to be consumption. If the meter has already risen since the drop, a real reset is more
   // likely, so the higher factor applies.
-  return isNear(total, reading) && reading - from > (before === undefined ? stepsMax : strictJumpFactorMax) * step;
+  return (
+    isNear(readingBeforeReset, reading) &&
+    reading - baseline > (readingBeforeIncrease === undefined ? jumpFactorMax : strictJumpFactorMax) * lastIncrease
+  );
 }
 
 /**
  * Whether the meter falls back to its level before the last jump, which shows that the jump was a spike and this drop
  * is not a reset.
  */
-function isAfterSpike(before: number, { step = 0, earlierStep = 0 }: Meter, reading: number): boolean {
-  const rise = reading - before;
-  const keepsRising = rise > 0 && earlierStep > 0;
+function isAfterSpike(
+  readingBeforeJump: number,
+  { step: jump = 0, earlierStep: typicalIncrease = 0 }: Meter,
+  reading: number,
+): boolean {
+  const rise = reading - readingBeforeJump;
+  const keepsRising = rise > 0 && typicalIncrease > 0;
   // The reading must be back near the level before the jump, compared with the size of the jump.
-  if (!(keepsRising || isNear(before, reading)) || Math.abs(rise) > noiseMax * step) return false;
+  if (!(keepsRising || isNear(readingBeforeJump, reading)) || Math.abs(rise) > noiseFractionMax * jump) return false;
   // A jump that dwarfs the increases on both sides of it is a spike, however low the reading is.
-  if (keepsRising && step > nearZeroJumpMin * Math.max(earlierStep, rise)) return true;
+  if (keepsRising && jump > nearZeroJumpMin * Math.max(typicalIncrease, rise)) return true;
   // Otherwise the jump must be implausibly large. So must the reading itself: if the meter could have counted up to it
   // from 0 since the last reading, a reset is the better explanation.
-  const thresholdMin = earlierStep > 0 ? stepsMax * earlierStep : strictJumpFactorMax * rise;
-  return thresholdMin > 0 && Math.min(step, reading) > thresholdMin;
+  const thresholdMin = typicalIncrease > 0 ? jumpFactorMax * typicalIncrease : strictJumpFactorMax * rise;
+  return thresholdMin > 0 && Math.min(jump, reading) > thresholdMin;
 }
 
 /** Applies a reading, and returns the consumption since the previous one. */
-export function advance(meter: Meter, reading: number): number {
-  const { from } = meter;
-  if (reading === from) meter.step ??= 0;
-  if (reading === from || isNoise(from, reading)) return 0;
+export function applyReading(meter: Meter, reading: number): number {
+  const { from: baseline } = meter;
+  if (reading === baseline) meter.step ??= 0;
+  if (reading === baseline || isNoise(baseline, reading)) return 0;
   meter.from = reading;
-  if (reading < from) {
+  if (reading < baseline) {
     // A drop that is not noise is a reset to 0.
-    meter.total = from > 0 ? from : undefined;
+    meter.total = baseline > 0 ? baseline : undefined;
     meter.before = undefined;
     return reading;
   }
   // The meter has counted up to its old total again, so the reset can no longer be undone.
-  if (meter.total !== undefined && reading >= (1 - noiseMax) * meter.total) meter.total = undefined;
-  meter.before = from;
+  if (meter.total !== undefined && reading >= (1 - noiseFractionMax) * meter.total) meter.total = undefined;
+  meter.before = baseline;
   meter.earlierStep = meter.step;
-  meter.step = reading - from;
+  meter.step = reading - baseline;
   return meter.step;
 }
 
@@ -117,6 +133,6 @@ function isNoise(before: number, reading: number): boolean {
 }
 
 /** Whether two readings differ by no more than noise, relative to the first. */
-export function isNear(total: number, reading: number): boolean {
-  return Math.abs(total - reading) <= noiseMax * Math.abs(total);
+export function isNear(reference: number, reading: number): boolean {
+  return Math.abs(reference - reading) <= noiseFractionMax * Math.abs(reference);
 }

@@ -27,7 +27,7 @@ class NameSet {
 /**
  * The devices that have data in an embedded history, each with the last day for which it has data. The leader keeps the
  * list in memory, for queries that name no devices. To limit its size, a write first reserves room for its new devices
- * with `expect`.
+ * with `reserve`.
  */
 export class DeviceList {
   readonly #lastDays = new Map<string, number>();
@@ -55,10 +55,10 @@ export class DeviceList {
    * Starts rebuilding the list from stored blocks. Returns a variant of `note` that ignores devices which are removed
    * before `endRestoring`.
    */
-  beginRestoring(): DeviceList['note'] {
+  beginRestoring(): DeviceList['recordDay'] {
     const removed = new Set<string>();
     this.#removed = removed;
-    return (device, day) => (removed.has(device) ? undefined : this.note(device, day));
+    return (device, day) => (removed.has(device) ? undefined : this.recordDay(device, day));
   }
 
   endRestoring(): void {
@@ -66,7 +66,7 @@ export class DeviceList {
   }
 
   /** Reserves capacity for all of `devices` that are new. If they do not fit, returns false and reserves nothing. */
-  expect(devices: readonly string[], heapBytesMax: number): boolean {
+  reserve(devices: readonly string[], heapBytesMax: number): boolean {
     const [newer, older] = this.#reservations;
     const unreserved = new Set(devices.filter((name) => !this.#lastDays.has(name) && !newer.names.has(name)));
     let bytes = 0;
@@ -88,7 +88,7 @@ export class DeviceList {
   }
 
   /** Records that a device has data on this day. */
-  note(device: string, day: number): void {
+  recordDay(device: string, day: number): void {
     const lastDay = this.#lastDays.get(device);
     // An empty name stands for entries that belong to no device.
     if (device === '' || day <= (lastDay ?? -Infinity)) return;

@@ -9,7 +9,7 @@ export interface NodeHeadroom extends DiskHeadroom {
  * The disk fill level that compaction must stay below. At `short`, other streams drop records, and at `full`, recording
  * stops.
  */
-export type Reserve = 'short' | 'full';
+export type FillLevel = 'short' | 'full';
 
 /**
  * The disk with the least space left until a fill level. `spareBytes` is negative if it is already above that level.
@@ -27,10 +27,10 @@ const mebibyte = 1024 * 1024;
  * Disks that are already full are ignored, so that the write is attempted and fails there. Only a failed write makes
  * the cluster move streams to nodes with space, so refusing the work in advance would leave them on the full disk.
  */
-export function findFullestDisk(headrooms: readonly NodeHeadroom[], reserve: Reserve): FullestDisk {
+export function findFullestDisk(headrooms: readonly NodeHeadroom[], fillLevel: FillLevel): FullestDisk {
   let fullest = { node: '', spareBytes: Infinity };
   for (const { node, untilShortBytes, untilFullBytes } of headrooms) {
-    const spareBytes = reserve === 'short' ? untilShortBytes : untilFullBytes;
+    const spareBytes = fillLevel === 'short' ? untilShortBytes : untilFullBytes;
     if (untilFullBytes >= 0 && spareBytes < fullest.spareBytes) fullest = { node, spareBytes };
   }
   return fullest;

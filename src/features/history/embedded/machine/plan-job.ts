@@ -107,7 +107,7 @@ export function planJob(state: PlanState): Job | undefined {
   // Settling reads the settled tables, so only one job at a time may involve them.
   const maySettle = running.every(({ kind, tables }) => kind !== 'settle' && tables[0]?.shelf === 'young');
   if (!maySettle) return findMerge(groups, busy);
-  const freeing = findFreeing(state, groups, busy);
+  const freeing = findSpaceFreeingJob(state, groups, busy);
   if (freeing !== undefined) return freeing;
   const isIdle = (group: readonly Table[]): boolean => !group.some((table) => busy.has(table));
   // Young readings whose day has left the retention come first, oldest day first. The day's hourly summaries are
@@ -125,7 +125,7 @@ export function planJob(state: PlanState): Job | undefined {
  * While jobs wait for disk space, finds a job that frees some. It must take priority. Otherwise the waiting job would
  * be chosen again and again, and the space would never be freed.
  */
-function findFreeing(
+function findSpaceFreeingJob(
   state: PlanState,
   groups: readonly (readonly Table[])[],
   busy: ReadonlySet<Table>,
@@ -134,16 +134,20 @@ function findFreeing(
   const expired = findExpired(state);
   if (expired !== undefined) return expired;
   // Readings are excluded: they must be settled in their own order, and need space for their summaries.
-  const entries = groups.find(
-    (group) => group[0]?.space !== 'readings' && isOutdated(group, state) && !group.some((table) => busy.has(table)),
+  const outdatedGroup = groups.find(
+    (group) =>
+      group[0]?.space !== 'readings' && isPastRetention(group, state) && !group.some((table) => busy.has(table)),
   );
-  if (entries !== undefined) return { kind: 'settle', tables: entries };
+  if (outdatedGroup !== undefined) return { kind: 'settle', tables: outdatedGroup };
   const move = findMove(state, busy);
   return move && sumBytes(move.tables) <= state.spareBytes ? move : undefined;
 }
 
 /** Whether all days of the tables are outside the retention. Settling them writes at most summaries. */
-export function isOutdated(tables: readonly Table[], { nowMs, keepMs }: Pick<PlanState, 'nowMs' | 'keepMs'>): boolean {
+export function isPastRetention(
+  tables: readonly Table[],
+  { nowMs, keepMs }: Pick<PlanState, 'nowMs' | 'keepMs'>,
+): boolean {
   return tables.every(({ last }) => last.day < firstRetainedDay(nowMs, keepMs));
 }
 
@@ -192,7 +196,7 @@ function isSettleDue(group: readonly Table[], { nowMs, presentMs, isUrgent }: Pl
 
 function findMerge(groups: readonly (readonly Table[])[], busy: ReadonlySet<Table>): Job | undefined {
   for (const group of groups) {
-    const tables = group.length < fanIn ? undefined : findNewestRuns(group, (table) => busy.has(table));
+    const tables = group.length < fanIn ? undefined : findRunsToMerge(group, (table) => busy.has(table));
     if (tables !== undefined) return { kind: 'merge', tables };
   }
   return undefined;
@@ -203,7 +207,7 @@ function findMerge(groups: readonly (readonly Table[])[], busy: ReadonlySet<Tabl
  * run has been through. Runs between them are included, since skipping one would change its position in the order. Only
  * runs that are newer than every table for which `isBarrier` holds are considered.
  */
-function findNewestRuns(group: readonly Table[], isBarrier: (table: Table) => boolean): readonly Table[] | undefined {
+function findRunsToMerge(group: readonly Table[], isBarrier: (table: Table) => boolean): readonly Table[] | undefined {
   const selected: Table[] = [];
   let [level, count] = [0, 0];
   const barrier = group.reduce((max, table) => (isBarrier(table) ? Math.max(max, table.rank) : max), -1);
@@ -225,7 +229,7 @@ function findSettledMerge({ tables }: Manifest): Job | undefined {
       if (group.length < fanIn) continue;
       const day = group[0]?.first.day ?? 0;
       const others = multiDayTables.filter(({ first, last }) => first.day <= day && day <= last.day);
-      const found = findNewestRuns([...group, ...others], spansSeveralDays);
+      const found = findRunsToMerge([...group, ...others], spansSeveralDays);
       if (found !== undefined) return { kind: 'merge', tables: found };
     }
   }

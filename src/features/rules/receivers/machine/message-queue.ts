@@ -139,7 +139,7 @@ interface Group {
    * True if the next batch may be sent at `urgentMs`. That requires that the last batch had no critical alarm and was
    * not early itself. An alarm that keeps raising and clearing thus adds at most one batch per interval.
    */
-  mayLeaveEarly: boolean;
+  maySendEarly: boolean;
   /** Record keys of the batch in flight, if there is one. */
   sending: ReadonlySet<string> | undefined;
   /** Limit on the sum of `share` in a batch. It is lowered when the server rejects a batch as too large. */
@@ -237,16 +237,16 @@ export class MessageQueue {
   add(arrival: Arrival, nowMs: number): void {
     const { message, waitMs } = arrival;
     const existing = this.find(message.place, message.line);
-    if (existing !== undefined && !isNew(message, existing)) return;
+    if (existing !== undefined && !supersedes(message, existing)) return;
     // A message that arrives with an outcome has already been sent by its step. If the older message is still in
     // flight, it may reach the recipient last. The outcome is then dropped, so that the newer message is sent again.
-    const isOvertaking = existing !== undefined && this.#isInFlight(existing);
+    const replacesInFlight = existing !== undefined && this.#isInFlight(existing);
     const sentMs = message.sentMs ?? (existing?.alarm?.id === message.alarm?.id ? existing?.sentMs : undefined);
-    const outcome = isOvertaking ? undefined : message.outcome;
+    const outcome = replacesInFlight ? undefined : message.outcome;
     this.#replace(existing, { ...withEarlierCount(message, existing), sentMs, outcome }, nowMs, waitMs);
     const group = this.#groups.get(message.group);
     if (group === undefined) return;
-    noteAttempt(group, arrival, nowMs);
+    applyEarlierFailure(group, arrival, nowMs);
     if (isUrgent(message, existing)) group.urgentMs = Math.min(group.urgentMs, nowMs + waitMs);
   }
 
@@ -257,10 +257,10 @@ export class MessageQueue {
    * because sending had failed.
    */
   dropContradicted(alarm: Alarm, keepsUnattempted: boolean, nowMs: number): number {
-    const lines = this.#messagesByPlace.get(placeOf(alarm));
-    if (lines === undefined) return 0;
+    const messagesBySender = this.#messagesByPlace.get(placeOf(alarm));
+    if (messagesBySender === undefined) return 0;
     let missedCount = 0;
-    for (const existing of Array.from(lines.values())) {
+    for (const existing of Array.from(messagesBySender.values())) {
       if (existing.isOutdated === true) continue;
       if (existing.line === '' || existing.atMs >= alarm.atMs || existing.alarm?.active === alarm.active) continue;
       const group = existing.outcome === undefined ? this.#groups.get(existing.group) : undefined;
@@ -318,7 +318,7 @@ export class MessageQueue {
         this.#replace(sent, { ...sent, outcome, sentMs: isSent ? wallMs : sent.sentMs }, nowMs, 0);
       }
       [group.failures, group.error, group.dueMs] = [0, undefined, nowMs + (isSent ? result.pauseMs : 0)];
-      this.#defer(current, result, nowMs, wallMs);
+      this.#queueDeferredRetries(current, result, nowMs, wallMs);
       this.#discountReported(messages, nowMs);
     } else {
       if (result.kind === 'too-large') group.capacity = messages.reduce((sum, { share }) => sum + share, 0) / 2;
@@ -337,8 +337,8 @@ export class MessageQueue {
 
   /** Returns the delivery status of the messages about one alarm. */
   findDeliveries(alarm: Pick<Alarm, 'rule' | 'key' | 'id'>): readonly AlarmDelivery[] {
-    const lines = [...(this.#messagesByPlace.get(placeOf(alarm))?.values() ?? [])];
-    return lines.flatMap((message) =>
+    const aboutAlarm = [...(this.#messagesByPlace.get(placeOf(alarm))?.values() ?? [])];
+    return aboutAlarm.flatMap((message) =>
       message.alarm?.id === alarm.id ? toDelivery(message, message.alarm, this.#groups.get(message.group)) : [],
     );
   }
@@ -385,7 +385,7 @@ export class MessageQueue {
    * Queues retries for the deferred addresses of a mail. They expire, because a permanently deferred address would
    * otherwise fill the shared queue.
    */
-  #defer(messages: readonly QueuedMessage[], result: SendResult, nowMs: number, wallMs: number): void {
+  #queueDeferredRetries(messages: readonly QueuedMessage[], result: SendResult, nowMs: number, wallMs: number): void {
     if (result.kind !== 'sent' || result.deferred === undefined) return;
     for (const sent of messages) {
       const line = sent.to === undefined ? sent.line + deferredSuffix : sent.line;
@@ -397,7 +397,7 @@ export class MessageQueue {
   }
 
   /** Deletes the retry for deferred addresses once a newer message has been sent. */
-  #dropDeferred({ place, line, outcome }: QueuedMessage): void {
+  #dropDeferredRetry({ place, line, outcome }: QueuedMessage): void {
     const retry = outcome?.state === 'sent' ? this.find(place, line + deferredSuffix) : undefined;
     if (retry !== undefined) this.delete(retry);
   }
@@ -412,7 +412,7 @@ export class MessageQueue {
 
   #startBatch(name: string, group: Group, stepSharesMax: number, nowMs: number): Batch {
     const messages = chooseBatch(group, stepSharesMax);
-    group.mayLeaveEarly = group.dueMs <= nowMs && !messages.some((message) => isCritical(message));
+    group.maySendEarly = group.dueMs <= nowMs && !messages.some((message) => isCritical(message));
     group.urgentMs = Infinity;
     group.sending = new Set(messages.map((message) => keyOf(message)));
     this.#sendingCount += 1;
@@ -423,7 +423,7 @@ export class MessageQueue {
 
   #replace(existing: QueuedMessage | undefined, replacement: QueuedMessage, nowMs: number, waitMs: number): void {
     const message = replacement.outcome === undefined ? replacement : { ...replacement, content: undefined };
-    this.#dropDeferred(message);
+    this.#dropDeferredRetry(message);
     // The delivery status of a message without an alarm is never queried.
     if (message.outcome !== undefined && message.alarm === undefined) return existing && this.delete(existing);
     // A replacement does not restart the wait of its group, or an alarm that keeps changing would never be sent.
@@ -450,9 +450,9 @@ export class MessageQueue {
   }
 
   #remove(message: QueuedMessage): void {
-    const lines = this.#messagesByPlace.get(message.place);
-    lines?.delete(message.line);
-    if (lines?.size === 0) this.#messagesByPlace.delete(message.place);
+    const messagesBySender = this.#messagesByPlace.get(message.place);
+    messagesBySender?.delete(message.line);
+    if (messagesBySender?.size === 0) this.#messagesByPlace.delete(message.place);
     this.#groups.get(message.group)?.waiting.delete(keyOf(message));
     this.#retainedCleared.delete(message);
   }
@@ -463,7 +463,7 @@ export class MessageQueue {
  * time, so a message with the same time and an alarm is a duplicate, unless it reports the outcome of sending. A
  * message without an alarm also wins with the same time.
  */
-function isNew({ atMs, outcome, alarm }: QueuedMessage, existing: QueuedMessage): boolean {
+function supersedes({ atMs, outcome, alarm }: QueuedMessage, existing: QueuedMessage): boolean {
   return atMs === existing.atMs ? outcome !== undefined || alarm === undefined : atMs > existing.atMs;
 }
 
@@ -495,7 +495,7 @@ function isUrgent(message: QueuedMessage, existing: QueuedMessage | undefined): 
   return existing === undefined || !isCritical(existing) || existing.alarm?.id !== message.alarm?.id;
 }
 
-function dueMsOf({ dueMs, urgentMs, mayLeaveEarly, failures, waiting }: Group): number {
+function dueMsOf({ dueMs, urgentMs, maySendEarly: mayLeaveEarly, failures, waiting }: Group): number {
   return mayLeaveEarly && failures === 0 && waiting.size > 0 ? Math.min(dueMs, urgentMs) : dueMs;
 }
 
@@ -526,7 +526,7 @@ function takeWhileFitting(candidates: Iterable<QueuedMessage>, sharesMax: number
 }
 
 /** Applies the failure of an attempt that the step has already made to the group. */
-function noteAttempt(group: Group, { error, retryAfterMs = 0 }: Arrival, nowMs: number): void {
+function applyEarlierFailure(group: Group, { error, retryAfterMs = 0 }: Arrival, nowMs: number): void {
   if (error !== undefined && group.failures === 0) [group.failures, group.error] = [1, error];
   if (retryAfterMs > 0) group.dueMs = Math.max(group.dueMs, nowMs + retryAfterMs);
 }
@@ -536,9 +536,9 @@ function noteAttempt(group: Group, { error, retryAfterMs = 0 }: Arrival, nowMs: 
  * attempt. Messages about one alarm or topic keep their order.
  */
 function moveToEnd({ waiting }: Group, failed: readonly QueuedMessage[]): void {
-  const subjects = new Set(failed.map((message) => findSubject(message)));
+  const orderingKeys = new Set(failed.map((message) => findOrderingKey(message)));
   for (const [key, message] of Array.from(waiting)) {
-    if (!subjects.has(findSubject(message))) continue;
+    if (!orderingKeys.has(findOrderingKey(message))) continue;
     waiting.delete(key);
     waiting.set(key, message);
   }
@@ -548,7 +548,7 @@ function moveToEnd({ waiting }: Group, failed: readonly QueuedMessage[]): void {
  * Returns the alarm or topic within which the order of messages matters. It is `undefined` for all messages of a
  * receiver, so they move together and keep their order.
  */
-function findSubject({ alarm, place, content }: QueuedMessage): string | undefined {
+function findOrderingKey({ alarm, place, content }: QueuedMessage): string | undefined {
   return content?.event && (alarm === undefined ? content.event.topic : place);
 }
 
@@ -574,7 +574,7 @@ function createGroup(): Group {
     waiting: new Map(),
     dueMs: -Infinity,
     urgentMs: Infinity,
-    mayLeaveEarly: false,
+    maySendEarly: false,
     sending: undefined,
     capacity: Infinity,
     failures: 0,

@@ -16,7 +16,7 @@ import {
 
 export interface ClientLimits {
   /** Response timeout. The connection fails if a response is outstanding and the server sends nothing for this long. */
-  readonly answerMs: number;
+  readonly responseTimeoutMs: number;
   /** Maximum number of unacknowledged messages, at most 65,000. The server may allow fewer. */
   readonly inFlightMax: number;
   readonly packetBytesMax: number;
@@ -51,7 +51,7 @@ interface PendingSubscribe {
   /** Identifier of the first packet, which also identifies the call. */
   readonly packetId: number;
   /** SUBACK codes by packet identifier. The value is `undefined` until that SUBACK arrives. */
-  readonly answers: Map<number, readonly number[] | undefined>;
+  readonly codesByPacketId: Map<number, readonly number[] | undefined>;
 }
 
 /** Maximum number of filters in one SUBSCRIBE. AWS IoT Core disconnects a client that sends more. */
@@ -96,7 +96,7 @@ export class ClientMachine<Token> {
    */
   readonly #subscribing = new Map<number, PendingSubscribe>();
   /** The protocol level, and the properties of the server's CONNACK, which announce its limits. */
-  readonly #server: { readonly level: MqttLevel; terms: Properties };
+  readonly #server: { readonly level: MqttLevel; connackProperties: Properties };
   #state: 'connecting' | 'open' | 'ended' = 'connecting';
   #keepAliveMs: number;
   #lastId = 0;
@@ -109,7 +109,7 @@ export class ClientMachine<Token> {
   constructor(nowMs: number, login: ClientLogin, limits: ClientLimits, effects: ClientEffects<Token>) {
     this.#limits = limits;
     this.#effects = effects;
-    this.#server = { level: login.level, terms: noProperties };
+    this.#server = { level: login.level, connackProperties: noProperties };
     this.#keepAliveMs = login.keepAlive * 1000;
     this.#lastPingMs = nowMs;
     this.#silentSinceMs = nowMs;
@@ -121,7 +121,9 @@ export class ClientMachine<Token> {
   /** Number of messages that `publish` can accept now. */
   get capacity(): number {
     if (this.#state !== 'open') return 0;
-    return Math.min(this.#limits.inFlightMax, this.#server.terms.receiveMax ?? 0xffff) - this.#inFlight.size;
+    return (
+      Math.min(this.#limits.inFlightMax, this.#server.connackProperties.receiveMax ?? 0xffff) - this.#inFlight.size
+    );
   }
 
   get inFlight(): number {
@@ -162,7 +164,7 @@ export class ClientMachine<Token> {
    */
   tick(nowMs: number, isPaused = false): void {
     if (isPaused) this.#silentSinceMs = nowMs;
-    if (nowMs >= this.#deadlineMs) this.#fail('silent', `no answer within ${this.#limits.answerMs} ms`);
+    if (nowMs >= this.#deadlineMs) this.#fail('silent', `no answer within ${this.#limits.responseTimeoutMs} ms`);
     else if (nowMs >= this.#nextPingMs) this.ping(nowMs);
   }
 
@@ -177,7 +179,7 @@ export class ClientMachine<Token> {
   /** Publishes a message. The caller must ensure that `capacity` is positive and the topic is valid. */
   publish(nowMs: number, message: ClientMessage, token: Token): void {
     // A packet identifier of 0 sends the message at QoS 0.
-    const packetId = message.qos === 0 || this.#server.terms.qosMax === 0 ? 0 : this.#nextId();
+    const packetId = message.qos === 0 || this.#server.connackProperties.qosMax === 0 ? 0 : this.#nextId();
     if (!addPublish(this.#output, message, packetId, this.#server)) this.#effects.published(token, codes.tooLarge);
     else if (packetId === 0) this.#effects.published(token, 0);
     else {
@@ -188,11 +190,11 @@ export class ClientMachine<Token> {
 
   /** Subscribes to one or more filters. Returns the packet identifier that will be passed to `subscribed`. */
   subscribe(nowMs: number, filters: readonly SubscribeFilter[]): number {
-    const call: PendingSubscribe = { packetId: this.#nextId(), answers: new Map() };
+    const call: PendingSubscribe = { packetId: this.#nextId(), codesByPacketId: new Map() };
     this.#expectResponse(nowMs);
     for (let start = 0; start < filters.length; start += packetFiltersMax) {
       const packetId = start === 0 ? call.packetId : this.#nextId();
-      call.answers.set(packetId, undefined);
+      call.codesByPacketId.set(packetId, undefined);
       this.#subscribing.set(packetId, call);
       this.#output.bytes(writeSubscribe(this.#server.level, packetId, filters.slice(start, start + packetFiltersMax)));
     }
@@ -213,7 +215,7 @@ export class ClientMachine<Token> {
   get #deadlineMs(): number {
     if (!this.isWaiting) return Infinity;
     const bytes = this.#inFlight.values().next().value?.bytes ?? 0;
-    return this.#silentSinceMs + this.#limits.answerMs + bytes / slowBytesPerMs;
+    return this.#silentSinceMs + this.#limits.responseTimeoutMs + bytes / slowBytesPerMs;
   }
 
   /**
@@ -268,7 +270,7 @@ export class ClientMachine<Token> {
       return;
     }
     this.#state = 'open';
-    this.#server.terms = properties;
+    this.#server.connackProperties = properties;
     if (properties.serverKeepAlive !== undefined) this.#keepAliveMs = properties.serverKeepAlive * 1000;
     this.#effects.connected(connack);
   }
@@ -283,9 +285,9 @@ export class ClientMachine<Token> {
   #onSuback(packetId: number, granted: readonly number[]): void {
     const call = this.#subscribing.get(packetId);
     if (call === undefined) return this.#failProtocol();
-    const results = [...call.answers.set(packetId, granted).values()];
+    const results = [...call.codesByPacketId.set(packetId, granted).values()];
     if (!results.every((result) => result !== undefined)) return;
-    for (const id of call.answers.keys()) this.#subscribing.delete(id);
+    for (const id of call.codesByPacketId.keys()) this.#subscribing.delete(id);
     this.#effects.subscribed(call.packetId, results.flat());
   }
 

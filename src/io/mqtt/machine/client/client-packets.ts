@@ -31,7 +31,7 @@ export interface ClientMessage {
   /** MQTT 5 properties. Their encoding is cached by object identity, so reuse the object across messages. */
   readonly properties?: Properties | undefined;
   /** An additional user property that differs per message, and is therefore not part of the cached `properties`. */
-  readonly mark?: UserProperty | undefined;
+  readonly extraUserProperty?: UserProperty | undefined;
 }
 
 type ServerPacket =
@@ -111,14 +111,14 @@ export function addPublish(
   output: ByteWriter,
   message: ClientMessage,
   packetId: number,
-  server: { readonly level: MqttLevel; readonly terms: Properties },
+  server: { readonly level: MqttLevel; readonly connackProperties: Properties },
 ): boolean {
   fields.reset();
   writeString(fields, message.topic);
   if (packetId > 0) fields.u16(packetId);
   if (server.level === 5) addProperties(message);
   const length = fields.length + message.payload.length;
-  const { packetBytesMax = 0x0fff_ffff, retainAvailable } = server.terms;
+  const { packetBytesMax = 0x0fff_ffff, retainAvailable } = server.connackProperties;
   if (1 + variableIntegerLength(length) + length > packetBytesMax) return false;
   output.u8(0x30 | (packetId > 0 ? 2 : 0) | (message.retain && retainAvailable !== 0 ? 1 : 0));
   output.varint(length);
@@ -127,15 +127,18 @@ export function addPublish(
   return true;
 }
 
-function addProperties({ properties = noProperties, mark }: ClientMessage): void {
+function addProperties({ properties = noProperties, extraUserProperty }: ClientMessage): void {
   const bytes = writtenProperties.get(properties) ?? propertiesToBytes(properties);
   // A user property takes 5 bytes besides its strings: its identifier (0x26) and two lengths.
-  fields.varint(bytes.length + (mark === undefined ? 0 : 5 + utf8Length(mark[0]) + utf8Length(mark[1])));
+  fields.varint(
+    bytes.length +
+      (extraUserProperty === undefined ? 0 : 5 + utf8Length(extraUserProperty[0]) + utf8Length(extraUserProperty[1])),
+  );
   fields.bytes(bytes);
-  if (mark !== undefined) {
+  if (extraUserProperty !== undefined) {
     fields.u8(0x26);
-    writeString(fields, mark[0]);
-    writeString(fields, mark[1]);
+    writeString(fields, extraUserProperty[0]);
+    writeString(fields, extraUserProperty[1]);
   }
 }
 

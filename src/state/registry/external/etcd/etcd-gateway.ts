@@ -37,7 +37,7 @@ export class EtcdGateway {
   readonly #servers: ServerList;
   readonly #tls: WatchedTls | undefined;
   /** The response limit is close to the maximum string length of JavaScript. */
-  readonly #client = new HttpClient({ answerBytesMax: 500_000_000, socketsMax: 128 });
+  readonly #client = new HttpClient({ responseBytesMax: 500_000_000, socketsMax: 128 });
   readonly #watches = new Set<AbortController>();
   readonly #errorLog: WarningLog;
   #token: string | undefined;

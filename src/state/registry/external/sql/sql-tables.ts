@@ -74,8 +74,12 @@ export class SqlTables {
    * Reads keys by path. A writer passes `NULL` to omit the values. It holds the write lock, and if its process were
    * paused, the server would block on sending it a large result, and no other node could write meanwhile.
    */
-  async read(query: SqlQuery, paths: readonly string[], values: 'value' | 'NULL'): Promise<Map<string, RegistryEntry>> {
-    const select = `SELECT ${columns.replace('value', values)} FROM ${this.#prefix}_keys WHERE path IN`;
+  async read(
+    query: SqlQuery,
+    paths: readonly string[],
+    valueExpression: 'value' | 'NULL',
+  ): Promise<Map<string, RegistryEntry>> {
+    const select = `SELECT ${columns.replace('value', valueExpression)} FROM ${this.#prefix}_keys WHERE path IN`;
     const found = new Map<string, RegistryEntry>();
     for (const part of splitRows(paths.map((path) => [path]))) {
       const { rows } = await query(`${select} ${placeholders(part)}`, part.flat());
@@ -89,11 +93,11 @@ export class SqlTables {
     // `0` is the character after the slash, so it ends the range of the subtree.
     const [within, paths] = ['(path = ? OR (path >= ? AND path < ?))', [path, `${stem}/`, `${stem}0`]];
     const visibleRevision = await this.#readVisibleRevision(query);
-    const { revision, rows } = await this.#select(query, `keys WHERE ${within}`, paths);
+    const { revision, rows } = await this.#selectWithRevision(query, `keys WHERE ${within}`, paths);
     const entries = new Map(rows.map(rowToEntry).map((entry) => [entry.path, entry]));
     // The result may miss commits after `visibleRevision` (see `#readVisibleRevision`), so apply those from the table `changes`.
     if (revision > visibleRevision) {
-      const recentChanges = await this.#select(query, `changes WHERE ${within} AND ${revisionRange}`, [
+      const recentChanges = await this.#selectWithRevision(query, `changes WHERE ${within} AND ${revisionRange}`, [
         ...paths,
         visibleRevision,
         revision,
@@ -116,7 +120,7 @@ export class SqlTables {
     const end = Math.min(visibleRevision, after + count);
     // If this page is too large for the deadline, the next attempt reads only one revision.
     this.#pageRevisions = 1;
-    const { revision, rows } = await this.#select(query, `changes WHERE ${revisionRange}`, [after, end]);
+    const { revision, rows } = await this.#selectWithRevision(query, `changes WHERE ${revisionRange}`, [after, end]);
     this.#pageRevisions = Math.min(pageRevisionsMax, 2 * count);
     const history = Array.from({ length: end - after }, (_, index) => ({
       revision: after + index + 1,
@@ -167,13 +171,16 @@ export class SqlTables {
    * Selects rows together with the head revision. No row is newer than that revision, but rows of commits that finished
    * just as the statement began may be missing.
    */
-  async #select(
+  async #selectWithRevision(
     query: SqlQuery,
-    from: string,
+    tableAndCondition: string,
     values: SqlValue[],
   ): Promise<{ revision: number; rows: (readonly unknown[])[] }> {
     const head = `SELECT revision, NULL, NULL, NULL, NULL FROM ${this.#prefix}_head`;
-    const { rows } = await query(`SELECT ${columns} FROM ${this.#prefix}_${from} UNION ALL ${head}`, values);
+    const { rows } = await query(
+      `SELECT ${columns} FROM ${this.#prefix}_${tableAndCondition} UNION ALL ${head}`,
+      values,
+    );
     return {
       revision: Number(rows.find(([, path]) => path === null)?.[0]),
       rows: rows.filter(([, path]) => path !== null),

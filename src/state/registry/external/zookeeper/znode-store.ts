@@ -102,7 +102,7 @@ export class ZnodeStore {
     const client = this.#client;
     const found = await this.#findHead();
     if (found !== undefined) {
-      this.#headCreationStamp = found.birth;
+      this.#headCreationStamp = found.creationStamp;
       this.#headVersion = found.version;
       return readHead(found.text);
     }
@@ -131,7 +131,7 @@ export class ZnodeStore {
     const isConsistent = (head: Znode | undefined): boolean =>
       seenTransactions === 0 ||
       (!this.#wasRestored &&
-        head?.birth === this.#headCreationStamp &&
+        head?.creationStamp === this.#headCreationStamp &&
         readHead(head.text).transactions >= seenTransactions);
     let head = await read();
     if (!isConsistent(head)) {
@@ -142,7 +142,7 @@ export class ZnodeStore {
     this.#hasLostData = !isConsistent(head);
     if (!this.#hasLostData) return head;
     // The same znode with fewer transactions means that an older backup was restored.
-    this.#wasRestored ||= head?.birth === this.#headCreationStamp;
+    this.#wasRestored ||= head?.creationStamp === this.#headCreationStamp;
     const text = this.#wasRestored ? restoredMessage : dataLossMessage;
     this.#errorLog.warn(`ZooKeeper: ${text}`, this.#root, { namespace: this.#root });
     throw unavailable('ZooKeeper', text);

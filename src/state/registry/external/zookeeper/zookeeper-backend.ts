@@ -42,7 +42,7 @@ export class ZookeeperBackend implements RegistryBackend {
   readonly #store: ZnodeStore;
   readonly #inOrder = createSerializer();
   /** The client of each session, by id. Each has its own connection, so that only its renewals keep it alive. */
-  readonly #sessions = new Map<string, ZookeeperClient>();
+  readonly #sessionClients = new Map<string, ZookeeperClient>();
   readonly #reads: Batches<undefined, ZnodeMirror>;
   readonly #commits: Batches<RegistryCommit, CommitResult>;
   readonly #followers = new Followers(async (after) =>
@@ -60,7 +60,7 @@ export class ZookeeperBackend implements RegistryBackend {
     const tls = servers.tls && new WatchedTls(servers.tls, context);
     this.#deps = { clock: context.clock, servers, tls, login, sessionMs: context.timeoutMs * 2, onWatch };
     this.#sessionsPath = `${servers.root}/sessions`;
-    this.#client = new ZookeeperClient({ ...this.#deps, startsOver: true });
+    this.#client = new ZookeeperClient({ ...this.#deps, mayDiscardSession: true });
     this.#store = new ZnodeStore(
       this.#client,
       servers.root,
@@ -102,7 +102,7 @@ export class ZookeeperBackend implements RegistryBackend {
       );
       if (this.#isClosed) throw unavailable('ZooKeeper', 'the client is closed');
       const id = bytesToText(readBytes(must(response, 'the name of the znode'))).slice(this.#sessionsPath.length + 1);
-      this.#sessions.set(id, client);
+      this.#sessionClients.set(id, client);
       return { id, sessionMs: client.sessionMs };
     } catch (error) {
       client.close();
@@ -116,12 +116,12 @@ export class ZookeeperBackend implements RegistryBackend {
     // would go on believing that it holds locks that others can acquire.
     if (this.#store.hasLostData) return false;
     const renewal = [operations.setData, `${this.#sessionsPath}/${id}`, this.#context.nodeName, anyVersion] as const;
-    return (await this.#sessions.get(id)?.call(renewal, results.noNode, results.expired)) !== undefined;
+    return (await this.#sessionClients.get(id)?.call(renewal, results.noNode, results.expired)) !== undefined;
   }
 
   async closeSession(id: string): Promise<void> {
-    this.#sessions.get(id)?.close();
-    this.#sessions.delete(id);
+    this.#sessionClients.get(id)?.close();
+    this.#sessionClients.delete(id);
     // If ZooKeeper has lost its data, this id may belong to another node. The refresh rejects in that case.
     await this.#inOrder(() => this.#store.refresh());
     await this.#client.call([operations.delete, `${this.#sessionsPath}/${id}`, anyVersion], results.noNode);
@@ -132,7 +132,7 @@ export class ZookeeperBackend implements RegistryBackend {
     this.#isClosed = true;
     this.#stop();
     this.#deps.tls?.stop();
-    for (const client of [this.#client, ...this.#sessions.values()]) client.close();
+    for (const client of [this.#client, ...this.#sessionClients.values()]) client.close();
   }
 
   async #read(stale: boolean): Promise<ZnodeMirror> {
@@ -153,7 +153,7 @@ export class ZookeeperBackend implements RegistryBackend {
     const deadline = clock.now() + timeoutMs;
     // Session ids are the names of sequential znodes. Any other id is treated as an ended session.
     let sessions = sessionsOf(commits).filter((id) => /^s-?\d+$/.test(id));
-    for (let isCurrent = false; clock.now() < deadline; isCurrent = true) {
+    for (let isMirrorCurrent = false; clock.now() < deadline; isMirrorCurrent = true) {
       // Refresh even if this node made the last write and so has a current mirror. The other nodes need this round trip
       // before they can write. A node that skipped it would win every race, and starve them.
       const mirror = await this.#store.refresh();
@@ -166,7 +166,9 @@ export class ZookeeperBackend implements RegistryBackend {
       // If no commit passes its conditions, nothing is written, so ZooKeeper cannot reveal that the mirror was stale.
       // The commits are therefore refused only in a later round, when the mirror was refreshed after a barrier or a
       // rejected write.
-      if (plan.history.length > 0 ? await this.#store.write(mirror, plan, sessions) : isCurrent) return plan.results;
+      if (plan.history.length > 0 ? await this.#store.write(mirror, plan, sessions) : isMirrorCurrent) {
+        return plan.results;
+      }
       // A rejected write has already gone through the leader, so it needs no barrier.
       if (plan.history.length === 0) await this.#store.barrier();
       if (openSessions.size > 0) {

@@ -30,13 +30,13 @@ export interface ZookeeperClientDeps {
    * server that has lost its data disconnects, without giving a reason, any client that has seen later transactions.
    * Code that sets this MUST NOT create ephemeral znodes with this client, and MUST detect data loss itself.
    */
-  readonly startsOver?: boolean;
+  readonly mayDiscardSession?: boolean;
 }
 
 export interface Znode {
   readonly text: string;
   /** The zxid and time of the znode's creation. They distinguish it from an earlier znode with the same path. */
-  readonly birth: string;
+  readonly creationStamp: string;
   readonly version: number;
   readonly hasChildren: boolean;
 }
@@ -103,8 +103,8 @@ export class ZookeeperClient {
     return [operations.create, path, text, 1, allPermissions, ...identity, mode === 'lasting' ? 0 : 3];
   }
 
-  /** Resolves with the response, or with `undefined` if the server returned one of the `expected` error codes. */
-  async call(operation: Operation, ...expected: number[]): Promise<ByteReader | undefined> {
+  /** Resolves with the response, or with `undefined` if the server returned one of the `expectedErrorCodes` error codes. */
+  async call(operation: Operation, ...expectedErrorCodes: number[]): Promise<ByteReader | undefined> {
     const socket = await this.#open();
     this.#lastRequestId = (this.#lastRequestId % 0x7fff_ffff) + 1;
     const response = await socket.request([this.#lastRequestId, ...operation], this.#timeoutMs);
@@ -114,7 +114,7 @@ export class ZookeeperClient {
     // A `multi` reports its error in the body, with 0 in the header.
     const code = readInt(response) || (operation[0] === operations.multi ? readMultiResult(response) : results.ok);
     if (code === results.ok) return response;
-    if (expected.includes(code)) return undefined;
+    if (expectedErrorCodes.includes(code)) return undefined;
     // Codes of -100 and below are rejections, which had no effect. The others are server failures.
     throw (code <= -100 ? unavailable : resultUnknown)('ZooKeeper', errorMessages.get(code) ?? `error code ${code}`);
   }
@@ -124,13 +124,13 @@ export class ZookeeperClient {
     if (response === undefined) return undefined;
     const text = bytesToText(readBytes(response));
     // The Stat record begins with czxid, mzxid, ctime and mtime, of eight bytes each. Use czxid and ctime.
-    const birth = Array.from({ length: 8 }, () => readInt(response))
+    const creationStamp = Array.from({ length: 8 }, () => readInt(response))
       .filter((_, at) => at % 4 < 2)
       .join();
     const version = readInt(response);
     // Skip cversion, aversion, ephemeralOwner and dataLength to reach numChildren.
     response.skip(20);
-    return { text, birth, version, hasChildren: readInt(response) > 0 };
+    return { text, creationStamp, version, hasChildren: readInt(response) > 0 };
   }
 
   async children(path: string): Promise<string[]> {
@@ -160,7 +160,7 @@ export class ZookeeperClient {
     const tls = await this.#deps.tls?.current();
     for (let attempt = 0; ; attempt += 1) {
       if (this.#isClosed) throw unavailable('ZooKeeper', 'the client is closed');
-      if (attempt === servers.count && this.#deps.startsOver === true) {
+      if (attempt === servers.count && this.#deps.mayDiscardSession === true) {
         [this.#lastZxid, this.#session] = [[0, 0], noSession];
       }
       const socket = new ZookeeperSocket(clock, servers, tls, onWatch);

@@ -10,7 +10,7 @@ import {
 import {
   batchToBytes,
   propertiesToBytes,
-  readStored,
+  readPulledMessages,
   unpack,
 } from '../../../../../src/features/bridges/connectors/rocketmq/classic/messages.js';
 import {
@@ -115,7 +115,7 @@ describe('the stored messages of RocketMQ', () => {
           return toStored({ body: systemFlag & 1 ? deflateSync(body) : body, properties: text, systemFlag }, offset);
         });
         assert.deepEqual(
-          readStored(Buffer.concat(stored))
+          readPulledMessages(Buffer.concat(stored))
             .flatMap(unpack)
             .map((got) => ({ ...got, body: Uint8Array.from(got.body) })),
           sent.map((given) => ({ ...given, properties: new Map(Object.entries(given.properties)) })),
@@ -131,7 +131,7 @@ describe('the stored messages of RocketMQ', () => {
     );
     const good = toStored({ body, properties: '', systemFlag: 0xc0 }, 5);
     assert.deepEqual(
-      readStored(good)
+      readPulledMessages(good)
         .flatMap(unpack)
         .map(({ offset, properties }) => [offset, properties.get('KEYS')]),
       [
@@ -139,7 +139,7 @@ describe('the stored messages of RocketMQ', () => {
         [6, 'b'],
       ],
     );
-    checkDamaged(good, (bytes) => readStored(bytes).flatMap(unpack));
+    checkDamaged(good, (bytes) => readPulledMessages(bytes).flatMap(unpack));
   });
 
   it('are not decompressed beyond the limit', () => {

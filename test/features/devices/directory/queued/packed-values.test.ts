@@ -4,7 +4,7 @@ import { isData } from '../../../../../src/base/data.js';
 import {
   type DeviceRecord,
   DirectoryWire,
-  mapValues,
+  mapCommandValues,
 } from '../../../../../src/features/devices/directory/device-record.js';
 import { createMsgpackCodec, createViewingCodec } from '../../../../../src/io/codec/msgpack-codec.js';
 
@@ -29,7 +29,7 @@ function check(value: unknown, added: unknown): void {
   const expected = readWhole(wire.writeRecord('p/d', add(record, added)));
   assert.deepEqual(readWhole(bytes), expected);
   assert.deepEqual(
-    mapValues(wire.readRecord(bytes), (part) => wire.unpack(part)),
+    mapCommandValues(wire.readRecord(bytes), (part) => wire.unpack(part)),
     expected,
   );
 }

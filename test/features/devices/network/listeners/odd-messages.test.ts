@@ -26,7 +26,7 @@ describe('unusual messages of a device', function suite() {
       assert.equal(await site.state('p/d'), 'offline');
       const devices = await loadDevices(site.node('a'));
       assert.deepEqual(
-        [(await site.settle(devices.read('p/d'))).properties['t'], devices.host.held.outbox.size],
+        [(await site.settle(devices.read('p/d'))).properties['t'], devices.host.localDevices.outbox.size],
         [1, 0],
       );
     });

@@ -16,7 +16,7 @@ describe('Home Assistant templates', () => {
   });
 
   it('leave a JSON light unchanged if the message has no state', () => {
-    const read = new EntityValues({ platform: 'light', schema: 'json' }, 'light').reader(undefined);
+    const read = new EntityValues({ platform: 'light', schema: 'json' }, 'light').createStateDecoder(undefined);
     const results = [{ state: 'ON' }, { temperature: 23 }].map((data) =>
       read({ value: JSON.stringify(data), json: data }),
     );

@@ -67,7 +67,7 @@ describe('plausible values', () => {
           const sent: unknown = JSON.parse(JSON.stringify(value));
           // The check of commands also refuses null and unknown fields.
           const check = new ValueCheck(true);
-          assert.deepEqual([check.value(name, sent, model), check.why], [sent, undefined]);
+          assert.deepEqual([check.value(name, sent, model), check.firstError], [sent, undefined]);
           assert.doesNotMatch(JSON.stringify(value), /null/);
         }
       }),

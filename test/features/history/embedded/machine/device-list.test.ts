@@ -7,7 +7,7 @@ describe('the device list of a history', () => {
     const list = new DeviceList();
     const restore = list.beginRestoring();
     for (const device of ['a/removed', 'a/back']) list.remove(device);
-    list.note('a/back', 1);
+    list.recordDay('a/back', 1);
     for (const device of ['a/removed', 'a/back', 'a/kept']) restore(device, 2);
     assert.deepEqual(finishNow(list.list(0)), ['a/back', 'a/kept']);
   });

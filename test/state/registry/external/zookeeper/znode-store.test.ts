@@ -16,7 +16,7 @@ describe('the znodes of the registry', () => {
         if (transactions.follower === undefined) return undefined;
         const head = writeHead({ transactions: transactions.follower, revision: 0 });
         const text = path === '/shop/head' ? head : path === '/shop/keys' ? '' : '[]';
-        return { text, birth: 'first', version: 0, hasChildren: false };
+        return { text, creationStamp: 'first', version: 0, hasChildren: false };
       },
     };
     const faults = new WarningLog(new NodeClock(), silentLogger);

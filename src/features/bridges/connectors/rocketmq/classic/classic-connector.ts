@@ -7,7 +7,7 @@ import type {
   BridgeSettings,
 } from '../../../api/bridge.js';
 import type { EventFunction } from '../../../file/field-kinds.js';
-import { take } from '../../../file/fields.js';
+import { parseFields } from '../../../file/fields.js';
 import { requireString } from '../../clients.js';
 import { rocketmqClassicFields, rocketmqClassicForwardFields, rocketmqSubscriptionFields } from '../../options.js';
 import { ClassicWriter } from './classic-writer.js';
@@ -15,7 +15,7 @@ import { ConnectionPool } from './connection-pool.js';
 import { GroupMember } from './group-member.js';
 import { NameServers, noTopicError } from './name-servers.js';
 import type { GroupSettings, Subscription } from './subscriptions.js';
-import { greet, type TargetParts, WriteTargets, type WriteTopic } from './write-targets.js';
+import { sendHeartbeat, type LinkDeps, TopicBrokers, type WriteTopic } from './write-targets.js';
 
 interface Forward extends WriteTopic {
   readonly tag: EventFunction<string> | undefined;
@@ -47,12 +47,12 @@ export const classicConnector: BridgeEnd = {
   },
 };
 
-/** Opens one link. `seenOf` returns the names of the brokers that were seen for a topic, including on earlier links. */
+/** Opens one link. `seenBrokersOf` returns the names of the brokers that were seen for a topic, including on earlier links. */
 async function connect(
   server: BridgeServer,
   context: BridgeContext,
   settings: Settings,
-  seenOf: (topic: string) => Set<string>,
+  seenBrokersOf: (topic: string) => Set<string>,
 ): Promise<BridgeLink> {
   const nameServers = new NameServers(server, context);
   const pool = new ConnectionPool(server, context);
@@ -61,13 +61,13 @@ async function connect(
   const parts = { context, pool, nameServers, clientId };
   // A forward is an item of the bridge file that selects events to send. Forwards to one topic share its brokers and
   // requests, so a key keeps its order across them.
-  const byTopic = new Map<string, WriteTargets>();
-  const routes = settings.forwards.map((forward) => {
-    const targets = byTopic.get(forward.topic) ?? new WriteTargets(forward, parts, seenOf(forward.topic));
+  const byTopic = new Map<string, TopicBrokers>();
+  const writerForwards = settings.forwards.map((forward) => {
+    const targets = byTopic.get(forward.topic) ?? new TopicBrokers(forward, parts, seenBrokersOf(forward.topic));
     byTopic.set(forward.topic, targets);
-    return { targets, tag: forward.tag };
+    return { topicBrokers: targets, tag: forward.tag };
   });
-  const writer = new ClassicWriter(parts, routes, settings.group);
+  const writer = new ClassicWriter(parts, writerForwards, settings.group);
   let member: GroupMember | undefined;
   const close = async (): Promise<void> => {
     writer.close();
@@ -75,7 +75,7 @@ async function connect(
     await (member?.close() ?? Promise.resolve()).finally(() => nameServers.close());
   };
   try {
-    await (routes.length > 0 ? writer.open() : checkLogin(parts, settings.subscriptions));
+    await (writerForwards.length > 0 ? writer.open() : checkLogin(parts, settings.subscriptions));
   } catch (error) {
     await close();
     throw error;
@@ -93,18 +93,18 @@ async function connect(
 }
 
 /** Tests the login without joining the group, because a probe must not trigger a rebalance. */
-async function checkLogin(parts: TargetParts, subscriptions: readonly Subscription[]): Promise<void> {
+async function checkLogin(parts: LinkDeps, subscriptions: readonly Subscription[]): Promise<void> {
   const routes = await Promise.all(subscriptions.map(({ topic }) => parts.nameServers.findRoute(topic)));
-  const greetings = routes
+  const heartbeats = routes
     .flatMap((route) => route?.brokers ?? [])
-    .flatMap(({ master }) => (master === undefined ? [] : [greet(parts, master)]));
-  if (greetings.length === 0) throw noTopicError(subscriptions[0]?.topic ?? '');
+    .flatMap(({ master }) => (master === undefined ? [] : [sendHeartbeat(parts, master)]));
+  if (heartbeats.length === 0) throw noTopicError(subscriptions[0]?.topic ?? '');
   // If all have failed, throw the first error.
-  await Promise.any(greetings).catch(() => Promise.all(greetings));
+  await Promise.any(heartbeats).catch(() => Promise.all(heartbeats));
 }
 
 function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): Settings {
-  const { namespace = '', group = `scalebus-${name}`, start } = take(settings, rocketmqClassicFields);
+  const { namespace = '', group = `scalebus-${name}`, start } = parseFields(settings, rocketmqClassicFields);
   const inNamespace = (text: string): string => (namespace === '' ? text : `${namespace}%${text}`);
   if (!/^[\w|-]*$/.test(namespace)) throw settings.fault('namespace', 'give letters, digits, "_" and "-"');
   // The group's retry topic is 7 characters longer, and must fit the limit of 127.
@@ -124,7 +124,7 @@ function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): 
     forwards: forwards.map((item) => {
       const hint = 'give the fixed name of a RocketMQ topic, and put what varies into tag';
       const { topic } = readTopic(item, hint, item.text('prefix'), item.text('suffix'));
-      const { tag, ordered, brokers } = take(item, rocketmqClassicForwardFields);
+      const { tag, ordered, brokers } = parseFields(item, rocketmqClassicForwardFields);
       if (brokers?.length === 0) throw item.fault('brokers', 'give the name of at least one broker');
       const brokerSettings = JSON.stringify([ordered, brokers?.toSorted()]);
       if ((brokerSettingsByTopic.get(topic) ?? brokerSettings) !== brokerSettings) {
@@ -134,7 +134,7 @@ function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): 
       return { topic, tag, ordered, brokers: brokers === undefined ? undefined : [...new Set(brokers)] };
     }),
     subscriptions: subscriptions.map((item) => {
-      const { tags } = take(item, rocketmqSubscriptionFields);
+      const { tags } = parseFields(item, rocketmqSubscriptionFields);
       // A tag must not be empty or `*`, have spaces at its ends, or contain `|`, because tags are joined into a filter.
       if (tags?.length === 0 || tags?.some((tag) => /^$|^\*$|^\s|\s$|\|/.test(tag)) === true) {
         throw item.fault('tags', 'give a list of tags, such as [paid, sent], or remove this field to get all');

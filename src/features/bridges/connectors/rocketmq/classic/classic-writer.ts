@@ -5,8 +5,8 @@ import { retryDelayMs } from '../../../../../base/time/backoff.js';
 import { sleep, waitFor } from '../../../../../base/time/waiting.js';
 import type { BridgeFailure, BridgeMessage } from '../../../api/bridge.js';
 import type { EventFunction } from '../../../file/field-kinds.js';
-import { headersOf, routeOf } from '../../clients.js';
-import { groupBy, type Item, Outcome, type Refusal } from '../../outcome.js';
+import { headersOf, forwardOf } from '../../clients.js';
+import { groupBy, type EncodedMessage, BatchOutcome, type Refusal } from '../../outcome.js';
 import { toMessageId } from '../message-id.js';
 import type { Host } from './connection-pool.js';
 import {
@@ -18,21 +18,28 @@ import {
   type Request,
   requestCodes,
 } from './frames.js';
-import { batchToBytes, bodyBytesMax, isSystemProperty, type Outgoing, propertiesToBytes, sizeOf } from './messages.js';
+import {
+  batchToBytes,
+  bodyBytesMax,
+  isSystemProperty,
+  type EncodedBody,
+  propertiesToBytes,
+  sizeOf,
+} from './messages.js';
 import { noTopicError } from './name-servers.js';
 import { chooseQueue } from './routes.js';
-import type { Target, TargetParts, WriteTargets } from './write-targets.js';
+import type { TopicBroker, LinkDeps, TopicBrokers } from './write-targets.js';
 
 /** An item of the bridge's `forwards`, with the brokers of the topic to which it sends. */
-export interface WriteRoute {
-  readonly targets: WriteTargets;
+export interface WriterForward {
+  readonly topicBrokers: TopicBrokers;
   readonly tag: EventFunction<string> | undefined;
 }
 
 /** One queue of a topic at a broker. `master` is the address of that broker's master. */
 interface Destination {
-  readonly targets: WriteTargets;
-  readonly target: Target;
+  readonly targets: TopicBrokers;
+  readonly broker: TopicBroker;
   readonly master: Host;
   readonly queueId: number;
 }
@@ -51,7 +58,7 @@ const busyRetries = { attempts: 5, backoffMs: 100, backoffMaxMs: 1000 };
  * - 215: flow control.
  * - 501: the broker is not the leader of the queue.
  */
-const brokerCodes = new Set([
+const brokerErrorCodes = new Set([
   responseCodes.busy,
   responseCodes.notSupported,
   10,
@@ -77,16 +84,16 @@ const brokerCodes = new Set([
  * Calls of `send` must not overlap.
  */
 export class ClassicWriter {
-  readonly #parts: TargetParts;
-  readonly #routes: readonly WriteRoute[];
-  readonly #topics: readonly WriteTargets[];
+  readonly #deps: LinkDeps;
+  readonly #forwards: readonly WriterForward[];
+  readonly #topics: readonly TopicBrokers[];
   readonly #group: string;
   readonly #closed = new CancelSource();
 
-  constructor(parts: TargetParts, routes: readonly WriteRoute[], group: string) {
-    this.#parts = parts;
-    this.#routes = routes;
-    this.#topics = [...new Set(routes.map(({ targets }) => targets))];
+  constructor(parts: LinkDeps, routes: readonly WriterForward[], group: string) {
+    this.#deps = parts;
+    this.#forwards = routes;
+    this.#topics = [...new Set(routes.map(({ topicBrokers: targets }) => targets))];
     this.#group = group;
     parts.context.cancel.listen(() => this.close());
   }
@@ -96,14 +103,14 @@ export class ClassicWriter {
     if (this.#topics.length === 0) return;
     await this.#check();
     this.#runHealthChecks().catch((error: unknown) => {
-      if (!this.#closed.cancelled) this.#parts.context.onLost(error);
+      if (!this.#closed.cancelled) this.#deps.context.onLost(error);
     });
   }
 
   async send(batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
-    const outcome = new Outcome(batch, this.#parts.context);
+    const outcome = new BatchOutcome(batch, this.#deps.context);
     const items = outcome.encode((message) => this.#encode(message));
-    const byTopic = groupBy(items, ({ message }) => routeOf(this.#routes, message).targets);
+    const byTopic = groupBy(items, ({ message }) => forwardOf(this.#forwards, message).topicBrokers);
     await Promise.all(Array.from(byTopic, ([targets, topicItems]) => this.#sendToTopic(targets, topicItems, outcome)));
     this.#requireUsable();
     return outcome.failures();
@@ -114,7 +121,7 @@ export class ClassicWriter {
   }
 
   async #runHealthChecks(): Promise<void> {
-    const { clock } = this.#parts.context;
+    const { clock } = this.#deps.context;
     let checkedMs = clock.now();
     // `waitFor` resolves with true when the writer is closed, and with false after the interval.
     while (!(await waitFor(clock, checkAfterErrorMs, (end) => this.#closed.listen(end)))) {
@@ -136,13 +143,13 @@ export class ClassicWriter {
     if (error !== undefined) throw error;
   }
 
-  #encode(message: BridgeMessage): Outgoing {
-    const { targets, tag } = routeOf(this.#routes, message);
+  #encode(message: BridgeMessage): EncodedBody {
+    const { topicBrokers: targets, tag } = forwardOf(this.#forwards, message);
     const { payload: body, key } = message;
     if (body.length === 0 || body.length > bodyBytesMax) {
       throw new ClusterError('invalid-value', `RocketMQ takes a body of 1 to ${bodyBytesMax} bytes`);
     }
-    const properties = headersOf(message, this.#parts.context);
+    const properties = headersOf(message, this.#deps.context);
     for (const name of properties.keys()) {
       if (isSystemProperty(name)) {
         throw new ClusterError('invalid-value', `RocketMQ keeps the header ${name} for itself`);
@@ -154,27 +161,35 @@ export class ClassicWriter {
     return { body, properties: propertiesToBytes(properties) };
   }
 
-  async #sendToTopic(targets: WriteTargets, items: readonly Item<Outgoing>[], outcome: Outcome): Promise<void> {
+  async #sendToTopic(
+    targets: TopicBrokers,
+    items: readonly EncodedMessage<EncodedBody>[],
+    outcome: BatchOutcome,
+  ): Promise<void> {
     const choose = targets.createChooser();
     const sending: Promise<void>[] = [];
     for (const [target, ofBroker] of groupBy(items, ({ message }) => choose(message.key))) {
       if (target === undefined) {
         outcome.fail(ofBroker, { kind: 'wait', reason: withoutCode(noTopicError(targets.settings.topic).message) });
       } else if (target.state instanceof ClusterError) {
-        outcome.fail(ofBroker, toWait({ targets, target }, target.state.message));
+        outcome.fail(ofBroker, toWait({ targets, broker: target }, target.state.message));
       } else {
         const { master, queues } = target.state;
         for (const [queueId, ofQueue] of groupBy(ofBroker, ({ message }) => chooseQueue(message.key, queues))) {
-          sending.push(this.#sendToQueue({ targets, target, master, queueId }, ofQueue, outcome));
+          sending.push(this.#sendToQueue({ targets, broker: target, master, queueId }, ofQueue, outcome));
         }
       }
     }
     await Promise.all(sending);
   }
 
-  async #sendToQueue(destination: Destination, items: readonly Item<Outgoing>[], outcome: Outcome): Promise<void> {
+  async #sendToQueue(
+    destination: Destination,
+    items: readonly EncodedMessage<EncodedBody>[],
+    outcome: BatchOutcome,
+  ): Promise<void> {
     for (const requestItems of splitIntoRequests(items)) {
-      const { state } = destination.target;
+      const { state } = destination.broker;
       // Check here that the broker is not down. After a request has hung, `outcome.send` would see that the batch is
       // past its deadline and fail the items with `retry`, which uses up an attempt. `wait` does not.
       if (state instanceof ClusterError) outcome.fail(requestItems, toWait(destination, state.message));
@@ -182,8 +197,11 @@ export class ClassicWriter {
     }
   }
 
-  async #attempt(destination: Destination, items: readonly Item<Outgoing>[]): Promise<Refusal | undefined> {
-    const { target } = destination;
+  async #attempt(
+    destination: Destination,
+    items: readonly EncodedMessage<EncodedBody>[],
+  ): Promise<Refusal | undefined> {
+    const { broker: target } = destination;
     if (target.state instanceof ClusterError) return toWait(destination, target.state.message);
     try {
       return classifyResponse(
@@ -202,7 +220,7 @@ export class ClassicWriter {
    * normal under load, and no reason to mark it as down.
    */
   async #call(master: Host, request: Request): Promise<Frame> {
-    const { pool, context } = this.#parts;
+    const { pool, context } = this.#deps;
     for (let attempt = 1; ; attempt += 1) {
       const response = await pool.call(master, request, context.sendTimeoutMs);
       if (response.code !== responseCodes.busy || attempt === busyRetries.attempts) return response;
@@ -210,7 +228,7 @@ export class ClassicWriter {
     }
   }
 
-  #toRequest({ targets, queueId }: Destination, items: readonly Item<Outgoing>[]): Request {
+  #toRequest({ targets, queueId }: Destination, items: readonly EncodedMessage<EncodedBody>[]): Request {
     const { topic } = targets.settings;
     const [first] = items;
     // The protocol uses one-letter names. `a` is the producer group, `b` the topic, `e` the queue, `f` the system flag,
@@ -240,13 +258,17 @@ export class ClassicWriter {
  * Classifies the response to a send of `count` messages. Throws if the broker is to blame. `unclear` means that either
  * a message or the broker may be the cause.
  */
-function classifyResponse({ targets, target }: Destination, count: number, response: Frame): Refusal | undefined {
+function classifyResponse(
+  { targets, broker: target }: Destination,
+  count: number,
+  response: Frame,
+): Refusal | undefined {
   const { code, remark } = response;
   if (code === responseCodes.ok) {
     target.hasStored = true;
     return undefined;
   }
-  if (brokerCodes.has(code) || isForbidden(response)) throw responseToError(response);
+  if (brokerErrorCodes.has(code) || isForbidden(response)) throw responseToError(response);
   const reason = responseToMessage(response);
   // For a batch above its size limit, a broker returns its internal error code.
   if (/size exceeded|length limit/.test(remark)) return { kind: 'too-large', reason };
@@ -254,7 +276,7 @@ function classifyResponse({ targets, target }: Destination, count: number, respo
   // A single message was rejected, and the topic has several brokers. After `unclear`, the bridge drops a message if
   // others are delivered. But they may go to other brokers, which does not show that this one works. So the result is
   // only `unclear` if this broker has stored a message since its last such rejection. Otherwise the message waits.
-  if (!target.hasStored) return toWait({ targets, target }, reason);
+  if (!target.hasStored) return toWait({ targets, broker: target }, reason);
   target.hasStored = false;
   return { kind: 'unclear', reason };
 }
@@ -263,12 +285,12 @@ function classifyResponse({ targets, target }: Destination, count: number, respo
  * Creates a `wait` refusal. The reason names the topic and broker, because keys with the same reason wait together and
  * two brokers may report the same error.
  */
-function toWait({ targets, target }: Pick<Destination, 'targets' | 'target'>, message: string): Refusal {
+function toWait({ targets, broker: target }: Pick<Destination, 'targets' | 'broker'>, message: string): Refusal {
   return { kind: 'wait', reason: `${targets.settings.topic} at ${target.name}: ${withoutCode(message)}` };
 }
 
-function splitIntoRequests(items: readonly Item<Outgoing>[]): Item<Outgoing>[][] {
-  const all: Item<Outgoing>[][] = [];
+function splitIntoRequests(items: readonly EncodedMessage<EncodedBody>[]): EncodedMessage<EncodedBody>[][] {
+  const all: EncodedMessage<EncodedBody>[][] = [];
   // `Infinity` makes the first item start a request.
   let bytes = Infinity;
   for (const item of items) {

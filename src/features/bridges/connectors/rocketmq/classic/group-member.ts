@@ -21,7 +21,7 @@ import { noTopicError } from './name-servers.js';
 import { QueueReader, type ReaderParts } from './queue-reader.js';
 import { type Queue, queueToString, readQueue, shareOf, type TopicRoute } from './routes.js';
 import { filterOf, type GroupSettings, retryTopicOf } from './subscriptions.js';
-import type { TargetParts } from './write-targets.js';
+import type { LinkDeps } from './write-targets.js';
 
 /**
  * Interval of the rebalance rounds, which renew locks and membership. A broker expires a lock after 60 s, and a member
@@ -51,8 +51,8 @@ const connectionCodes = new Set<unknown>(['link-lost', 'deadline-exceeded', 'una
  * - The link fails if no broker works, or if one rejects a pull.
  */
 export class GroupMember {
-  readonly #link: Omit<TargetParts, 'pool'>;
-  readonly #parts: ReaderParts;
+  readonly #linkDeps: Omit<LinkDeps, 'pool'>;
+  readonly #readerDeps: ReaderParts;
   readonly #topics: readonly string[];
   readonly #log: LimitedLog;
   /** The readers of the locked queues, by queue name. */
@@ -60,7 +60,7 @@ export class GroupMember {
   /** Readers that are handing over their queue, with the promise of that handover. */
   readonly #handovers = new Map<QueueReader, Promise<void>>();
   /** The brokers that know this member, by address, with the time of the last heartbeat. */
-  readonly #joined = new Map<string, { readonly master: Host; readonly atMs: number }>();
+  readonly #lastHeartbeats = new Map<string, { readonly master: Host; readonly atMs: number }>();
   readonly #wakeListeners = new Listeners<void>();
   /** The lock requests of the latest round. */
   #locking: Promise<unknown> = Promise.resolve();
@@ -68,11 +68,11 @@ export class GroupMember {
   #isDue = false;
   #isClosed = false;
 
-  constructor(server: BridgeServer, link: Omit<TargetParts, 'pool'>, settings: GroupSettings, deliver: Deliver) {
+  constructor(server: BridgeServer, link: Omit<LinkDeps, 'pool'>, settings: GroupSettings, deliver: Deliver) {
     const { context } = link;
     const pool = new ConnectionPool(server, context, (notice) => this.#onNotice(notice));
-    this.#link = link;
-    this.#parts = {
+    this.#linkDeps = link;
+    this.#readerDeps = {
       context,
       pool,
       settings,
@@ -91,17 +91,19 @@ export class GroupMember {
 
   /** Stores the offsets and leaves the group, so that the other members can take over immediately. */
   async close(): Promise<void> {
-    const { pool, settings } = this.#parts;
+    const { pool, settings } = this.#readerDeps;
     this.#stop();
     try {
-      await this.#releaseAll();
+      await this.#handOverAll();
       // A round may still be taking new locks. They would keep the other members from those queues until they expire,
       // so wait for the round and release again. Its error is ignored here, because `#run` handles it.
       await Promise.allSettled([this.#locking]);
-      await this.#releaseAll();
-      const fields = { clientID: this.#link.clientId, consumerGroup: settings.group };
+      await this.#handOverAll();
+      const fields = { clientID: this.#linkDeps.clientId, consumerGroup: settings.group };
       await Promise.all(
-        Array.from(this.#joined.values(), ({ master }) => this.#request(master, { code: requestCodes.leave, fields })),
+        Array.from(this.#lastHeartbeats.values(), ({ master }) =>
+          this.#request(master, { code: requestCodes.leave, fields }),
+        ),
       );
     } finally {
       pool.close();
@@ -120,15 +122,15 @@ export class GroupMember {
   }
 
   #onLost(error: unknown): void {
-    if (!this.#isClosed) this.#parts.context.onLost(error);
+    if (!this.#isClosed) this.#readerDeps.context.onLost(error);
   }
 
-  async #run(wasComplete: boolean): Promise<void> {
-    const { clock } = this.#parts.context;
-    for (let isComplete = wasComplete; ; isComplete = await this.#rebalance()) {
+  async #run(readsWholeShareAtStart: boolean): Promise<void> {
+    const { clock } = this.#readerDeps.context;
+    for (let readsWholeShare = readsWholeShareAtStart; ; readsWholeShare = await this.#rebalance()) {
       await waitUntil(
         clock,
-        isComplete ? roundIntervalMs : retryIntervalMs,
+        readsWholeShare ? roundIntervalMs : retryIntervalMs,
         () => this.#isDue,
         (notify) => this.#wakeListeners.add(notify),
       );
@@ -151,14 +153,14 @@ export class GroupMember {
       const members = route.brokers
         .map(({ name }) => membersByBroker.get(name))
         .find((memberIds) => memberIds !== undefined);
-      return members === undefined ? [] : shareOf(topic, route, members, this.#link.clientId);
+      return members === undefined ? [] : shareOf(topic, route, members, this.#linkDeps.clientId);
     });
     if (this.#isClosed) return true;
     const assigned = new Set(share.map(queueToString));
     for (const [name, reader] of this.#readers) {
       const master = masters.get(reader.queue.brokerName);
       if (!assigned.has(name) || master === undefined || hostToString(master) !== hostToString(reader.master)) {
-        void this.#release(reader);
+        void this.#handOver(reader);
       }
     }
     const healthyMasters = new Map([...masters].filter(([name]) => membersByBroker.has(name)));
@@ -168,9 +170,9 @@ export class GroupMember {
   }
 
   async #findRoutes(): Promise<Map<string, TopicRoute>> {
-    const { settings } = this.#parts;
+    const { settings } = this.#readerDeps;
     const found = await Promise.all(
-      this.#topics.map(async (topic) => [topic, await this.#link.nameServers.findRoute(topic)] as const),
+      this.#topics.map(async (topic) => [topic, await this.#linkDeps.nameServers.findRoute(topic)] as const),
     );
     const routes = new Map(found.flatMap(([topic, route]) => (route === undefined ? [] : [[topic, route] as const])));
     const missing = settings.subscriptions.filter(({ topic }) => !routes.has(topic));
@@ -214,11 +216,13 @@ export class GroupMember {
    */
   #forgetBroker(master: Host): void {
     const address = hostToString(master);
-    this.#joined.delete(address);
-    for (const reader of this.#readers.values()) if (hostToString(reader.master) === address) this.#drop(reader);
+    this.#lastHeartbeats.delete(address);
+    for (const reader of this.#readers.values()) {
+      if (hostToString(reader.master) === address) this.#discardReader(reader);
+    }
   }
 
-  #drop(reader: QueueReader): void {
+  #discardReader(reader: QueueReader): void {
     const name = queueToString(reader.queue);
     reader.stop();
     if (this.#readers.get(name) === reader) this.#readers.delete(name);
@@ -226,14 +230,14 @@ export class GroupMember {
 
   /** Sends a heartbeat if one is due, and resolves with the members that this broker knows. */
   async #join(master: Host): Promise<string[]> {
-    const { context, settings } = this.#parts;
+    const { context, settings } = this.#readerDeps;
     const { group } = settings;
     const atMs = context.clock.now();
     // A heartbeat whose subscriptions differ from those of another member makes the broker notify the group, which
     // starts a round. If every round sent a heartbeat, two such members would trigger each other forever.
-    if (atMs - (this.#joined.get(hostToString(master))?.atMs ?? -Infinity) >= roundIntervalMs) {
+    if (atMs - (this.#lastHeartbeats.get(hostToString(master))?.atMs ?? -Infinity) >= roundIntervalMs) {
       await this.#request(master, this.#heartbeat());
-      this.#joined.set(hostToString(master), { master, atMs });
+      this.#lastHeartbeats.set(hostToString(master), { master, atMs });
     }
     const request = { code: requestCodes.members, fields: { consumerGroup: group } };
     const response = await this.#request(master, request).catch((cause: unknown) => {
@@ -245,12 +249,12 @@ export class GroupMember {
     const members = readList(readJson(response.body, 'list of members'), 'consumerIdList').filter(
       (id) => typeof id === 'string',
     );
-    if (members.includes(this.#link.clientId)) return members;
+    if (members.includes(this.#linkDeps.clientId)) return members;
     throw new ClusterError('unavailable', `RocketMQ does not list this bridge in the group ${group}`);
   }
 
   #heartbeat(): Request {
-    const { settings } = this.#parts;
+    const { settings } = this.#readerDeps;
     // The broker keeps one filter per topic for the whole group: the one with the highest `subVersion`. A Java client
     // in the same group relies on that filter, while this member sends its own with each pull. Version 0 therefore
     // leaves the Java client's filter in place.
@@ -268,7 +272,7 @@ export class GroupMember {
       subscriptionDataSet,
     };
     return jsonRequest(requestCodes.heartbeat, {
-      clientID: this.#link.clientId,
+      clientID: this.#linkDeps.clientId,
       producerDataSet: [],
       consumerDataSet: [consumer],
     });
@@ -294,12 +298,12 @@ export class GroupMember {
     const locked = new Set(
       readList(readJson(body, 'list of locks'), 'lockOKMQSet').map((one) => queueToString(readQueue(one))),
     );
-    for (const reader of renewed) if (!locked.has(queueToString(reader.queue))) this.#drop(reader);
+    for (const reader of renewed) if (!locked.has(queueToString(reader.queue))) this.#discardReader(reader);
     for (const queue of newQueues) if (locked.has(queueToString(queue))) this.#startReader(queue, master);
   }
 
   #startReader(queue: Queue, master: Host): void {
-    const reader = new QueueReader(this.#parts, queue, master);
+    const reader = new QueueReader(this.#readerDeps, queue, master);
     this.#readers.set(queueToString(queue), reader);
     if (this.#isClosed) return;
     reader.run().catch((error: unknown) => {
@@ -311,24 +315,24 @@ export class GroupMember {
     });
   }
 
-  async #releaseAll(): Promise<void> {
-    await Promise.all(Array.from(this.#readers.values(), (reader) => this.#release(reader)));
+  async #handOverAll(): Promise<void> {
+    await Promise.all(Array.from(this.#readers.values(), (reader) => this.#handOver(reader)));
   }
 
-  #release(reader: QueueReader): Promise<void> {
+  #handOver(reader: QueueReader): Promise<void> {
     const release = async (): Promise<void> => {
       try {
         await reader.finish();
         await this.#request(reader.master, this.#lockRequest(requestCodes.unlock, [reader.queue]));
       } catch (error) {
-        if (this.#parts.context.cancel.cancelled) return;
+        if (this.#readerDeps.context.cancel.cancelled) return;
         const queue = queueToString(reader.queue);
         this.#log.warn('a bridge could not hand over a queue of RocketMQ, so its last messages may come again', {
           queue,
           error,
         });
       } finally {
-        this.#drop(reader);
+        this.#discardReader(reader);
         this.#handovers.delete(reader);
       }
     };
@@ -338,11 +342,15 @@ export class GroupMember {
   }
 
   #lockRequest(code: number, mqSet: readonly Queue[]): Request {
-    return jsonRequest(code, { consumerGroup: this.#parts.settings.group, clientId: this.#link.clientId, mqSet });
+    return jsonRequest(code, {
+      consumerGroup: this.#readerDeps.settings.group,
+      clientId: this.#linkDeps.clientId,
+      mqSet,
+    });
   }
 
   async #request(master: Host, request: Request): Promise<Frame> {
-    return requireOk(await this.#parts.pool.query(master, request, this.#parts.requestTimeoutMs));
+    return requireOk(await this.#readerDeps.pool.query(master, request, this.#readerDeps.requestTimeoutMs));
   }
 
   #onNotice({ code, body }: Frame): void {

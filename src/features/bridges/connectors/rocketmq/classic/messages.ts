@@ -10,13 +10,13 @@ import { frameBytesMax, malformed } from './frames.js';
 import { readLz4Frame } from '../../lz4-frame.js';
 
 /** An encoded outgoing message. */
-export interface Outgoing {
+export interface EncodedBody {
   readonly body: Uint8Array;
   readonly properties: Uint8Array;
 }
 
 /** A message that was pulled from a queue. */
-export interface Stored {
+export interface PulledMessage {
   readonly offset: number;
   readonly systemFlag: number;
   readonly body: Uint8Array;
@@ -84,7 +84,7 @@ function readProperties(bytes: Uint8Array): Map<string, string> {
 }
 
 /** Encodes the body of a request with several messages. */
-export function batchToBytes(messages: readonly Outgoing[]): Uint8Array {
+export function batchToBytes(messages: readonly EncodedBody[]): Uint8Array {
   const writer = new ByteWriter(messages.reduce((sum, message) => sum + sizeOf(message), 0));
   for (const message of messages) {
     writer.u32(sizeOf(message));
@@ -99,7 +99,7 @@ export function batchToBytes(messages: readonly Outgoing[]): Uint8Array {
 }
 
 /** Returns the size of a message in a batch. */
-export function sizeOf({ body, properties }: Outgoing): number {
+export function sizeOf({ body, properties }: EncodedBody): number {
   return itemBytes + body.length + properties.length;
 }
 
@@ -108,12 +108,12 @@ const longTopicMagic = 0xda_a3_20_ab;
 const compressedFlag = 0x01;
 const ipv6ProducerFlag = 0x10;
 const ipv6BrokerFlag = 0x20;
-const isBatch = 0x40;
+const batchFlag = 0x40;
 
 /** Parses the response to a pull. Bodies are neither copied nor unpacked. Throws `protocol`. */
-export function readStored(bytes: Uint8Array): Stored[] {
+export function readPulledMessages(bytes: Uint8Array): PulledMessage[] {
   const all = new ByteReader(bytes);
-  const messages: Stored[] = [];
+  const messages: PulledMessage[] = [];
   while (all.remaining > 0) {
     // Each message begins with its total size, which includes those four bytes.
     const reader = new ByteReader(all.bytes(Math.max(0, all.u32() - 4)));
@@ -159,7 +159,7 @@ function isInflate(value: unknown): value is Inflate {
  * Unpacks a compressed body, and a batch that is stored as one message. A corrupt or oversized message is returned as
  * `unreadable`. Throws if this Node.js version does not have the codec, because another one could read the message.
  */
-export function unpack(message: Stored): Stored[] {
+export function unpack(message: PulledMessage): PulledMessage[] {
   const { systemFlag } = message;
   const codec = (systemFlag >> 8) & 7;
   const inflate = (systemFlag & compressedFlag) === 0 ? (bytes: Uint8Array) => bytes : codecs[codec];
@@ -169,15 +169,15 @@ export function unpack(message: Stored): Stored[] {
   try {
     if (inflate === undefined) throw new RangeError(`the compression ${codec} is not known`);
     const body = inflate(message.body, { maxOutputLength: frameBytesMax });
-    return (systemFlag & isBatch) === 0 ? [{ ...message, body }] : readBatch(body, message.offset);
+    return (systemFlag & batchFlag) === 0 ? [{ ...message, body }] : readBatch(body, message.offset);
   } catch (error) {
     return [{ ...message, unreadable: `its body cannot be unpacked: ${errorText(error)}` }];
   }
 }
 
-function readBatch(bytes: Uint8Array, firstOffset: number): Stored[] {
+function readBatch(bytes: Uint8Array, firstOffset: number): PulledMessage[] {
   const reader = new ByteReader(bytes);
-  const messages: Stored[] = [];
+  const messages: PulledMessage[] = [];
   while (reader.remaining > 0) {
     // Skip the size, the magic number, the checksum and the application flag.
     reader.skip(16);

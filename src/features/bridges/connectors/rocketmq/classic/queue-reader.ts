@@ -3,7 +3,7 @@ import type { BridgeContext } from '../../../api/bridge.js';
 import type { ConnectionPool, Host } from './connection-pool.js';
 import { responseCodes, responseToError, type Frame, readOffset, requestCodes, requireOk } from './frames.js';
 import type { Inbox } from './inbox.js';
-import { readStored } from './messages.js';
+import { readPulledMessages } from './messages.js';
 import { type Queue, queueToString } from './routes.js';
 import { filterOf, type GroupSettings, retryTopicOf, toReceived } from './subscriptions.js';
 
@@ -146,7 +146,7 @@ export class QueueReader {
     if (!pullResponseCodes.has(response.code)) throw responseToError(response);
     const next = readOffset(response, 'nextBeginOffset');
     if (response.code === responseCodes.ok) {
-      await inbox.add(toReceived(settings, this.queue, readStored(response.body)));
+      await inbox.add(toReceived(settings, this.queue, readPulledMessages(response.body)));
     }
     if (response.code === responseCodes.offsetMoved && next !== offset && !this.#isNew) {
       context.logger.warn(

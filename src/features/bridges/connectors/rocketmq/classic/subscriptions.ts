@@ -1,6 +1,6 @@
 /** Matches the messages that are pulled from RocketMQ to the subscriptions of a bridge, by topic and tag. */
 import type { ReceivedMessage } from '../../../api/bridge.js';
-import { isSystemProperty, type Stored, unpack } from './messages.js';
+import { isSystemProperty, type PulledMessage, unpack } from './messages.js';
 import { type Queue, queueToString } from './routes.js';
 
 /** An item of `subscription`. */
@@ -39,7 +39,7 @@ export function filterOf({ subscriptions }: GroupSettings, topic: string): strin
 export function* toReceived(
   settings: GroupSettings,
   queue: Queue,
-  pulled: readonly Stored[],
+  pulled: readonly PulledMessage[],
 ): Generator<ReceivedMessage> {
   const isRetry = queue.topic === retryTopicOf(settings);
   for (const packed of pulled) {

@@ -15,7 +15,7 @@ export interface WriteTopic {
 }
 
 /** One broker of a topic. */
-export interface Target {
+export interface TopicBroker {
   readonly name: string;
   /** The broker's address and number of queues, or the reason why it accepts no messages. */
   state: { readonly master: Host; readonly queues: number } | ClusterError;
@@ -23,7 +23,7 @@ export interface Target {
   hasStored: boolean;
 }
 
-export interface TargetParts {
+export interface LinkDeps {
   readonly context: BridgeContext;
   readonly pool: ConnectionPool;
   readonly nameServers: NameServers;
@@ -35,35 +35,35 @@ export interface TargetParts {
  * broker for the key of each message. With `ordered`, a broker that is down stays in the list, so that its keys wait
  * instead of moving to another broker and losing their order.
  */
-export class WriteTargets {
+export class TopicBrokers {
   readonly settings: WriteTopic;
-  readonly #parts: TargetParts;
+  readonly #deps: LinkDeps;
   readonly #seenBrokers: Set<string>;
-  #targets: readonly Target[] = [];
+  #brokers: readonly TopicBroker[] = [];
 
   /** `seen` has all brokers that the topic has had so far, and outlives the link. */
-  constructor(settings: WriteTopic, parts: TargetParts, seen: Set<string>) {
+  constructor(settings: WriteTopic, parts: LinkDeps, seen: Set<string>) {
     this.settings = settings;
-    this.#parts = parts;
+    this.#deps = parts;
     this.#seenBrokers = seen;
   }
 
   get count(): number {
-    return this.#targets.length;
+    return this.#brokers.length;
   }
 
   get errors(): ClusterError[] {
-    if (this.#targets.length === 0) return [noTopicError(this.settings.topic)];
-    return this.#targets.flatMap(({ state }) => (state instanceof ClusterError ? [state] : []));
+    if (this.#brokers.length === 0) return [noTopicError(this.settings.topic)];
+    return this.#brokers.flatMap(({ state }) => (state instanceof ClusterError ? [state] : []));
   }
 
   get isUsable(): boolean {
-    return this.#targets.some(isHealthy);
+    return this.#brokers.some(isHealthy);
   }
 
   /** Returns a function that maps a key to one of the current brokers, or to `undefined` while the topic has none. */
-  createChooser(): (key: string) => Target | undefined {
-    const targets = this.settings.ordered || !this.isUsable ? this.#targets : this.#targets.filter(isHealthy);
+  createChooser(): (key: string) => TopicBroker | undefined {
+    const targets = this.settings.ordered || !this.isUsable ? this.#brokers : this.#brokers.filter(isHealthy);
     return (key) => chooseBroker(key, targets);
   }
 
@@ -72,14 +72,14 @@ export class WriteTargets {
    * has ever responded.
    */
   async check(): Promise<void> {
-    const route = await this.#parts.nameServers.findRoute(this.settings.topic);
-    this.#targets = await Promise.all(
+    const route = await this.#deps.nameServers.findRoute(this.settings.topic);
+    this.#brokers = await Promise.all(
       this.#namesOf(route).map(async (name) => {
         const broker = route?.brokers.find((one) => one.name === name);
         const state = await this.#probeBroker(name, broker, route).catch((error: unknown) =>
           ClusterError.from(error, 'unavailable'),
         );
-        const target = this.#targets.find((one) => one.name === name) ?? { name, state, hasStored: false };
+        const target = this.#brokers.find((one) => one.name === name) ?? { name, state, hasStored: false };
         target.state = state;
         return target;
       }),
@@ -99,7 +99,7 @@ export class WriteTargets {
     const seenCountBefore = this.#seenBrokers.size;
     for (const name of writable) if (this.#seenBrokers.size < brokersMax) this.#seenBrokers.add(name);
     if (this.#seenBrokers.size > Math.max(1, seenCountBefore)) {
-      this.#parts.context.logger.warn(
+      this.#deps.context.logger.warn(
         'a topic of RocketMQ has several brokers: give them in the field brokers, or keys move if the bridge starts while one is down',
         { topic, brokers: [...this.#seenBrokers] },
       );
@@ -111,7 +111,7 @@ export class WriteTargets {
     name: string,
     broker: BrokerRoute | undefined,
     route: TopicRoute | undefined,
-  ): Promise<Target['state']> {
+  ): Promise<TopicBroker['state']> {
     const { topic } = this.settings;
     if (route === undefined) return noTopicError(topic);
     if (broker?.master === undefined || broker.writeQueues === 0) {
@@ -121,13 +121,13 @@ export class WriteTargets {
         `RocketMQ: ${name} of the topic ${topic} ${problem}, and its keys wait. If that is for good, give the others in the field brokers`,
       );
     }
-    await greet(this.#parts, broker.master);
+    await sendHeartbeat(this.#deps, broker.master);
     return { master: broker.master, queues: broker.writeQueues };
   }
 }
 
 /** Sends a heartbeat. Rejects unless the broker responds and accepts the login. */
-export async function greet({ pool, context, clientId }: TargetParts, master: Host): Promise<void> {
+export async function sendHeartbeat({ pool, context, clientId }: LinkDeps, master: Host): Promise<void> {
   const heartbeat = jsonRequest(requestCodes.heartbeat, {
     clientID: clientId,
     producerDataSet: [],
@@ -136,7 +136,7 @@ export async function greet({ pool, context, clientId }: TargetParts, master: Ho
   requireOk(await pool.query(master, heartbeat, context.sendTimeoutMs));
 }
 
-function isHealthy({ state }: Target): boolean {
+function isHealthy({ state }: TopicBroker): boolean {
   return !(state instanceof ClusterError);
 }
 

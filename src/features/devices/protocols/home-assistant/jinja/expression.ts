@@ -85,36 +85,36 @@ export class ExpressionReader {
   #readComparison(): Compute {
     const tokens = this.#tokens;
     const pairwiseChecks: Compute[] = [];
-    for (let left = this.#readLevel(0); ;) {
+    for (let left = this.#readBinary(0); ;) {
       const isNotIn = tokens.peek() === 'not' && tokens.peek(1) === 'in';
       const operator = findOwn(comparisons, isNotIn ? 'not in' : tokens.peek());
       if (operator === undefined) {
-        return pairwiseChecks.length === 0 ? left : (run) => pairwiseChecks.every((link) => link(run) === true);
+        return pairwiseChecks.length === 0 ? left : (run) => pairwiseChecks.every((check) => check(run) === true);
       }
       if (isNotIn) tokens.next();
       tokens.next();
-      const right = this.#readLevel(0);
+      const right = this.#readBinary(0);
       pairwiseChecks.push(apply(operator, left, right));
       left = right;
     }
   }
 
   /** Reads the binary operators of one precedence level, which is an index into `operators`. */
-  #readLevel(level: number): Compute {
+  #readBinary(level: number): Compute {
     if (level === operators.length) return this.#readFilters(this.#readSigned());
-    let value = this.#readLevel(level + 1);
+    let value = this.#readBinary(level + 1);
     for (;;) {
       const operator = findOwn(operators[level], this.#tokens.peek());
       if (operator === undefined) return value;
       const isPercent = this.#tokens.next() === '%';
-      const right = this.#readLevel(level + 1);
+      const right = this.#readBinary(level + 1);
       value = isPercent ? applyPercent(operator, value, right) : apply(operator, value, right);
     }
   }
 
   #readSigned(): Compute {
     if (this.#tokens.take('+')) return this.#readSigned();
-    if (!this.#tokens.take('-')) return this.#readMembers(this.#readValue());
+    if (!this.#tokens.take('-')) return this.#readMembers(this.#readPrimary());
     return apply(
       (value) => (Number.isNaN(toNumber(value)) ? undefined : 0 - toNumber(value)),
       this.#readSigned(),
@@ -124,7 +124,7 @@ export class ExpressionReader {
 
   #readMembers(value: Compute): Compute {
     const tokens = this.#tokens;
-    if (tokens.take('[')) return this.#readMembers(this.#readItem(value));
+    if (tokens.take('[')) return this.#readMembers(this.#readIndexOrSlice(value));
     if (!tokens.take('.')) return value;
     const name = tokens.next();
     if (tokens.peek() === '(') return this.#readMembers(this.#readCall(lookUpOrThrow(methods, name, 'method'), value));
@@ -132,7 +132,7 @@ export class ExpressionReader {
   }
 
   /** Reads an index `[i]` or a slice `[from:to]`. `to` is undefined for an index, and `nothing` for an open end. */
-  #readItem(value: Compute): Compute {
+  #readIndexOrSlice(value: Compute): Compute {
     const tokens = this.#tokens;
     const from = tokens.peek() === ':' ? nothing : this.read();
     const to = tokens.take(':') ? (tokens.peek() === ']' ? nothing : this.read()) : undefined;
@@ -158,7 +158,7 @@ export class ExpressionReader {
     const name = tokens.next();
     const test = lookUpOrThrow(tests, name === 'None' ? 'none' : name, 'test');
     // A test that declares two parameters takes an argument, as in `is eq 3`.
-    const other = test.length > 1 ? this.#readMembers(this.#readValue()) : nothing;
+    const other = test.length > 1 ? this.#readMembers(this.#readPrimary()) : nothing;
     return this.#readFilters(apply((left, right) => isTrue(test(left, right)) !== isNegated, value, other));
   }
 
@@ -171,7 +171,7 @@ export class ExpressionReader {
     const positional: Compute[] = value === undefined ? [] : [value];
     const named: [string, Compute][] = [];
     if (tokens.take('(')) {
-      this.#readList(')', () => {
+      this.#readCommaSeparated(')', () => {
         if (tokens.peek(1) !== '=') return void positional.push(this.read());
         const name = tokens.name();
         tokens.next();
@@ -182,7 +182,7 @@ export class ExpressionReader {
       const [first, ...list] = run.chargeFor(positional.map((one) => one(run)));
       const call: Call = {
         run,
-        list,
+        positional: list,
         named: run.chargeFor(Object.fromEntries(named.map(([name, one]) => [name, one(run)]))),
       };
       return callable(first, call);
@@ -190,7 +190,7 @@ export class ExpressionReader {
   }
 
   /** Reads comma-separated items up to `end`. Returns whether there was a comma. */
-  #readList(end: string, readOne: () => void): boolean {
+  #readCommaSeparated(end: string, readOne: () => void): boolean {
     let hasComma = false;
     while (!this.#tokens.take(end)) {
       readOne();
@@ -201,10 +201,10 @@ export class ExpressionReader {
     return hasComma;
   }
 
-  #readValue(): Compute {
+  #readPrimary(): Compute {
     const tokens = this.#tokens;
-    if (tokens.take('(')) return this.#readItems(')');
-    if (tokens.take('[')) return this.#readItems(']');
+    if (tokens.take('(')) return this.#readListOrParentheses(')');
+    if (tokens.take('[')) return this.#readListOrParentheses(']');
     if (tokens.take('{')) return this.#readObject();
     // A token that is neither a string literal nor a number must be a name.
     if (!/^(?:['"][^]|\d)/.test(tokens.peek())) return this.#readName(tokens.name());
@@ -225,9 +225,9 @@ export class ExpressionReader {
     return constant === undefined ? (run) => (run.charge(1), run.names.get(name)) : () => constant;
   }
 
-  #readItems(end: ')' | ']'): Compute {
+  #readListOrParentheses(end: ')' | ']'): Compute {
     const items: Compute[] = [];
-    const hasComma = this.#readList(end, () => void items.push(this.read()));
+    const hasComma = this.#readCommaSeparated(end, () => void items.push(this.read()));
     // `(a)` only groups, whereas `(a,)` is a tuple.
     if (end === ')' && items.length === 1 && !hasComma) return items[0] ?? nothing;
     return (run) => (run.charge(1 + items.length), items.map((item) => item(run)));
@@ -235,7 +235,7 @@ export class ExpressionReader {
 
   #readObject(): Compute {
     const fields: [Compute, Compute][] = [];
-    this.#readList('}', () => {
+    this.#readCommaSeparated('}', () => {
       const name = this.read();
       this.#tokens.expect(':');
       fields.push([name, this.read()]);

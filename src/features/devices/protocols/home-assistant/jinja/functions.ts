@@ -33,7 +33,7 @@ import {
 /** The arguments of a call. The caller has already charged for reading each of them once. */
 export interface Call {
   readonly run: Run;
-  readonly list: readonly unknown[];
+  readonly positional: readonly unknown[];
   readonly named: Readonly<Record<string, unknown>>;
 }
 
@@ -41,12 +41,12 @@ export interface Call {
 export type Callable = (value: unknown, call: Call) => unknown;
 
 /** Returns an argument that may be given by position (`at`) or by name. */
-function argument({ list, named }: Call, at: number, name: string): unknown {
+function getArgument({ positional: list, named }: Call, at: number, name: string): unknown {
   return at < list.length ? list[at] : findOwn(named, name);
 }
 
 /** Falls back to the call's `default` argument, at position `at`, if the value is missing. */
-const orDefault = (value: unknown, call: Call, at = 0): unknown => value ?? argument(call, at, 'default');
+const orDefault = (value: unknown, call: Call, at = 0): unknown => value ?? getArgument(call, at, 'default');
 
 /** Makes a built-in from a function on strings. A missing value stays missing. */
 function stringBuiltIn(transform: (text: string, call: Call) => unknown): Callable {
@@ -60,7 +60,7 @@ function stringBuiltIn(transform: (text: string, call: Call) => unknown): Callab
 function perCharacterBuiltIn(transform: (text: string, call: Call) => unknown): Callable {
   return stringBuiltIn((text, call) => {
     call.run.charge(
-      call.list.reduce((sum: number, one) => sum + (typeof one === 'string' ? one.length : 0), text.length) / 4,
+      call.positional.reduce((sum: number, one) => sum + (typeof one === 'string' ? one.length : 0), text.length) / 4,
     );
     return transform(text, call);
   });
@@ -83,7 +83,7 @@ function listBuiltIn(transform: (items: readonly unknown[], call: Call) => unkno
 
 /** Makes a filter that applies a binary operator to the value and the first argument. */
 function operatorToFilter(operator: Operator): Callable {
-  return (value, { list }) => operator(value, list[0]);
+  return (value, { positional: list }) => operator(value, list[0]);
 }
 
 function bitwise(operation: (left: bigint, right: bigint) => bigint): Callable {
@@ -98,7 +98,7 @@ function toInteger(value: unknown, call: Call): unknown {
   const text = toText(value).trim();
   // An integer too long for a number stays a string, so that it keeps all its digits.
   if (isLongInteger(text)) return text;
-  const base = toNumber(argument(call, 1, 'base') ?? 10);
+  const base = toNumber(getArgument(call, 1, 'base') ?? 10);
   const prefix = typeof value === 'string' ? radixPrefixes.get(base) : undefined;
   const number = prefix === undefined ? toNumber(value) : Number(prefix + text.toLowerCase().replace(prefix, ''));
   return orDefault(findNumber(Math.trunc(number)), call);
@@ -111,8 +111,8 @@ const radixPrefixes = new Map([
 ]);
 
 function round(value: unknown, call: Call): unknown {
-  const scale = 10 ** toNumber(argument(call, 0, 'precision') ?? 0);
-  const method = argument(call, 1, 'method');
+  const scale = 10 ** toNumber(getArgument(call, 0, 'precision') ?? 0);
+  const method = getArgument(call, 1, 'method');
   const scaled = toNumber(value) * scale;
   const rounded = method === 'floor' ? Math.floor(scaled) : method === 'ceil' ? Math.ceil(scaled) : Math.round(scaled);
   return orDefault(findNumber(rounded / scale), call, 2);
@@ -126,8 +126,8 @@ function toBoolean(value: unknown, call: Call): unknown {
 }
 
 function useDefault(value: unknown, call: Call): unknown {
-  const isMissing = value === undefined || (isTrue(argument(call, 1, 'boolean')) && !isTrue(value));
-  return isMissing ? argument(call, 0, 'default_value') : value;
+  const isMissing = value === undefined || (isTrue(getArgument(call, 1, 'boolean')) && !isTrue(value));
+  return isMissing ? getArgument(call, 0, 'default_value') : value;
 }
 
 function join(items: readonly unknown[], separator: string, run: Run): string {
@@ -136,8 +136,8 @@ function join(items: readonly unknown[], separator: string, run: Run): string {
 }
 
 function split(text: string, call: Call): readonly string[] {
-  const separator = argument(call, 0, 'sep') ?? undefined;
-  const splitsMax = toNumber(argument(call, 1, 'maxsplit') ?? -1);
+  const separator = getArgument(call, 0, 'sep') ?? undefined;
+  const splitsMax = toNumber(getArgument(call, 1, 'maxsplit') ?? -1);
   const parts = separator === undefined ? (text.match(/\S+/g) ?? []) : text.split(toSearchString(separator));
   call.run.charge(parts.length);
   return splitsMax >= 0 && parts.length > splitsMax + 1
@@ -146,7 +146,7 @@ function split(text: string, call: Call): readonly string[] {
 }
 
 function strip(sides: 'start' | 'end' | 'both'): Callable {
-  return stringBuiltIn((text, { run, list: [characters] }) => {
+  return stringBuiltIn((text, { run, positional: [characters] }) => {
     run.charge(toText(characters).length / 4);
     const unwanted = new Set(toText(characters ?? ' \t\r\n'));
     let [start, end] = [0, text.length];
@@ -158,34 +158,34 @@ function strip(sides: 'start' | 'end' | 'both'): Callable {
 }
 
 function truncate(text: string, call: Call): string {
-  const length = toNumber(argument(call, 0, 'length') ?? 255);
-  const end = toText(argument(call, 2, 'end') ?? '...');
-  if (text.length <= length + toNumber(argument(call, 3, 'leeway') ?? 5)) return text;
+  const length = toNumber(getArgument(call, 0, 'length') ?? 255);
+  const end = toText(getArgument(call, 2, 'end') ?? '...');
+  if (text.length <= length + toNumber(getArgument(call, 3, 'leeway') ?? 5)) return text;
   const head = text.slice(0, Math.max(0, length - end.length));
-  const space = isTrue(argument(call, 1, 'killwords')) ? -1 : head.lastIndexOf(' ');
+  const space = isTrue(getArgument(call, 1, 'killwords')) ? -1 : head.lastIndexOf(' ');
   return (space < 0 ? head : head.slice(0, space)) + end;
 }
 
 function findAll(text: string, call: Call): readonly unknown[] {
-  return Array.from(matchesOf(call.run, text, call.list[0], isTrue(call.named['ignorecase'])), ({ groups }) =>
+  return Array.from(matchesOf(call.run, text, call.positional[0], isTrue(call.named['ignorecase'])), ({ groups }) =>
     groups.length > 2 ? groups.slice(1) : groups.at(-1),
   );
 }
 
 function findFirstMatchOffset(text: string, call: Call): number | undefined {
-  const [first] = matchesOf(call.run, text, call.list[0], isTrue(argument(call, 1, 'ignorecase')));
+  const [first] = matchesOf(call.run, text, call.positional[0], isTrue(getArgument(call, 1, 'ignorecase')));
   return first?.start;
 }
 
 function replaceMatches(text: string, call: Call): string {
   const { run } = call;
-  const replacement = toText(argument(call, 1, 'replace'));
+  const replacement = toText(getArgument(call, 1, 'replace'));
   let [result, at] = ['', 0];
   for (const { groups, start } of matchesOf(
     run,
     text,
-    argument(call, 0, 'find'),
-    isTrue(argument(call, 2, 'ignorecase')),
+    getArgument(call, 0, 'find'),
+    isTrue(getArgument(call, 2, 'ignorecase')),
   )) {
     const filled = run
       .chargeFor(replacement)
@@ -201,7 +201,7 @@ function replaceMatches(text: string, call: Call): string {
  * `hasAttribute` tests a field of each item instead of the item.
  */
 function selectFilter(isSelected: boolean, hasAttribute: boolean): Callable {
-  return listBuiltIn((items, { run, list }) => {
+  return listBuiltIn((items, { run, positional: list }) => {
     const [name, other] = hasAttribute ? list.slice(1) : list;
     const test = name === undefined ? isTrue : findOwn(tests, toText(name));
     if (test === undefined) throw failure(`the test ${toText(name).slice(0, 40)} is not supported`);
@@ -213,21 +213,21 @@ function selectFilter(isSelected: boolean, hasAttribute: boolean): Callable {
   });
 }
 
-function map(items: readonly unknown[], { run, list: [name, ...list], named }: Call): readonly unknown[] {
+function map(items: readonly unknown[], { run, positional: [name, ...list], named }: Call): readonly unknown[] {
   if (name === undefined) {
     return items.map((item) => findMember(item, run.chargeFor(named['attribute'])) ?? named['default']);
   }
   const filter = name === 'map' ? undefined : findOwn(filters, toText(name));
   if (filter === undefined) throw failure(`the filter ${toText(name).slice(0, 40)} is not supported`);
   return items.map((item) =>
-    run.chargeFor(filter(item, { run, list: run.chargeFor(list), named: run.chargeFor(named) })),
+    run.chargeFor(filter(item, { run, positional: run.chargeFor(list), named: run.chargeFor(named) })),
   );
 }
 
 /** Implements `max` (`sign` 1) and `min` (`sign` -1). */
 function minOrMax(sign: number): Callable {
   return (value, call) => {
-    const items = call.list.length > 0 ? [value, ...call.list] : Array.isArray(value) ? value : [];
+    const items = call.positional.length > 0 ? [value, ...call.positional] : Array.isArray(value) ? value : [];
     return items.reduce(
       (best: unknown, item) => (sign * compare(item, call.run.chargeFor(best)) > 0 ? item : best),
       items[0],
@@ -243,7 +243,7 @@ function toObject(pairs: unknown, { named }: Call): object {
   };
 }
 
-function range(first: unknown, { run, list: [second, third = 1] }: Call): readonly number[] {
+function range(first: unknown, { run, positional: [second, third = 1] }: Call): readonly number[] {
   const [from, to, step] = [second === undefined ? 0 : toNumber(first), toNumber(second ?? first), toNumber(third)];
   const length = Math.max(0, Math.ceil((to - from) / step));
   if (Number.isNaN(length)) throw failure('range() needs numbers');
@@ -280,8 +280,8 @@ const stringFilters: Readonly<Record<string, Callable>> = {
   upper: stringBuiltIn((text) => text.toUpperCase()),
   capitalize: stringBuiltIn(capitalize),
   title: perCharacterBuiltIn((text) => text.replaceAll(/\p{L}+/gu, capitalize)),
-  replace: stringBuiltIn((text, { run, list: [from, to, splitsMax = -1] }) =>
-    join(split(text, { run, list: [toText(from), splitsMax], named: {} }), toText(to), run),
+  replace: stringBuiltIn((text, { run, positional: [from, to, splitsMax = -1] }) =>
+    join(split(text, { run, positional: [toText(from), splitsMax], named: {} }), toText(to), run),
   ),
 };
 
@@ -294,8 +294,8 @@ const conversions: Readonly<Record<string, Callable>> = {
   min: minOrMax(-1),
   max: minOrMax(1),
   sqrt: (value) => findNumber(Math.sqrt(toNumber(value))),
-  log: (value, { list: [base = Math.E] }) => findNumber(Math.log(toNumber(value)) / Math.log(toNumber(base))),
-  iif: (value, { list: [whenTrue = true, otherwise = false] }) => (isTrue(value) ? whenTrue : otherwise),
+  log: (value, { positional: [base = Math.E] }) => findNumber(Math.log(toNumber(value)) / Math.log(toNumber(base))),
+  iif: (value, { positional: [whenTrue = true, otherwise = false] }) => (isTrue(value) ? whenTrue : otherwise),
   as_datetime: toTime,
   as_local: toTime,
   as_timestamp: (value, call) => orDefault(findNumber(toTimeMs(value, call.run) / 1000), call),
@@ -317,7 +317,7 @@ export const filters: Readonly<Record<string, Callable>> = {
   string: stringBuiltIn((text) => text),
   trim: strip('both'),
   truncate: stringBuiltIn(truncate),
-  format: perCharacterBuiltIn((text, { run, list }) => formatWithPercent(run, text, list)),
+  format: perCharacterBuiltIn((text, { run, positional: list }) => formatWithPercent(run, text, list)),
   tojson: toJsonText,
   to_json: toJsonText,
   from_json: stringBuiltIn(fromJson),
@@ -329,20 +329,22 @@ export const filters: Readonly<Record<string, Callable>> = {
   last: listBuiltIn((items) => items.at(-1)),
   sum: listBuiltIn((items) => findNumber(sum(items))),
   average: listBuiltIn((items) => findNumber(sum(items) / items.length)),
-  join: listBuiltIn((items, { run, list }) => join(items, toText(list[0]), run)),
+  join: listBuiltIn((items, { run, positional: list }) => join(items, toText(list[0]), run)),
   map: listBuiltIn(map),
   select: selectFilter(true, false),
   reject: selectFilter(false, false),
   selectattr: selectFilter(true, true),
   rejectattr: selectFilter(false, true),
   regex_findall: stringBuiltIn(findAll),
-  regex_findall_index: stringBuiltIn((text, call) => findMember(findAll(text, call), argument(call, 1, 'index') ?? 0)),
+  regex_findall_index: stringBuiltIn((text, call) =>
+    findMember(findAll(text, call), getArgument(call, 1, 'index') ?? 0),
+  ),
   regex_match: stringBuiltIn((text, call) => findFirstMatchOffset(text, call) === 0),
   regex_search: stringBuiltIn((text, call) => findFirstMatchOffset(text, call) !== undefined),
   regex_replace: stringBuiltIn(replaceMatches),
   timestamp_utc: toTime,
   timestamp_local: toTime,
-  timestamp_custom: (value, { run, list: [form = '%Y-%m-%d %H:%M:%S'] }) => {
+  timestamp_custom: (value, { run, positional: [form = '%Y-%m-%d %H:%M:%S'] }) => {
     run.charge(toText(form).length / 4);
     const time = writeTime(toTimeMs(value, run), run);
     return time && formatTime(time, toText(form));
@@ -352,7 +354,7 @@ export const filters: Readonly<Record<string, Callable>> = {
 /** The methods of strings, objects and times. */
 export const methods: Readonly<Record<string, Callable>> = {
   ...stringFilters,
-  get: (value, { list: [key, otherwise = null] }) => {
+  get: (value, { positional: [key, otherwise = null] }) => {
     const found = findMember(value, key);
     return found === undefined && value !== undefined ? otherwise : found;
   },
@@ -363,13 +365,15 @@ export const methods: Readonly<Record<string, Callable>> = {
   strip: strip('both'),
   lstrip: strip('start'),
   rstrip: strip('end'),
-  startswith: stringBuiltIn((text, { list }) => list.flat().some((start) => text.startsWith(toText(start)))),
-  endswith: stringBuiltIn((text, { list }) => list.flat().some((end) => text.endsWith(toText(end)))),
-  find: stringBuiltIn((text, { list }) => text.indexOf(toSearchString(list[0]))),
+  startswith: stringBuiltIn((text, { positional: list }) =>
+    list.flat().some((start) => text.startsWith(toText(start))),
+  ),
+  endswith: stringBuiltIn((text, { positional: list }) => list.flat().some((end) => text.endsWith(toText(end)))),
+  find: stringBuiltIn((text, { positional: list }) => text.indexOf(toSearchString(list[0]))),
   isdigit: stringBuiltIn((text) => /^\d+$/.test(text)),
-  join: stringBuiltIn((text, { run, list }) => join(toList(list[0]), text, run)),
-  format: perCharacterBuiltIn((text, { run, list }) => formatWithBraces(run, text, list)),
-  strftime: perCharacterBuiltIn((time, { list }) => formatTime(time, toText(list[0]))),
+  join: stringBuiltIn((text, { run, positional: list }) => join(toList(list[0]), text, run)),
+  format: perCharacterBuiltIn((text, { run, positional: list }) => formatWithBraces(run, text, list)),
+  strftime: perCharacterBuiltIn((time, { positional: list }) => formatTime(time, toText(list[0]))),
   isoformat: (time) => time,
   timestamp: (time, { run }) => findNumber(toTimeMs(time, run) / 1000),
 };
@@ -385,7 +389,7 @@ export const functions: Readonly<Record<string, Callable>> = {
   dict: toObject,
   // Zigbee2MQTT calls this with a list of pairs, and expects the same result as from `dict`.
   'dict.from_keys': toObject,
-  zip: listBuiltIn((items, { list }) => {
+  zip: listBuiltIn((items, { positional: list }) => {
     const others = toList(list[0]);
     return items.slice(0, others.length).map((item, at) => [item, others[at]]);
   }),

@@ -16,7 +16,7 @@ export function readStatements(parts: Part[]): Statement {
   const body = readBody(parts);
   const [unmatchedPart] = parts;
   // A remaining part is an `else` or `end…` without its opening statement.
-  if (typeof unmatchedPart === 'object') throw unmatchedPart.words.unexpected();
+  if (typeof unmatchedPart === 'object') throw unmatchedPart.tokens.unexpected();
   return body;
 }
 
@@ -24,10 +24,10 @@ export function readStatements(parts: Part[]): Statement {
 function readBody(parts: Part[]): Statement {
   const statements: Statement[] = [];
   for (let part = parts[0]; part !== undefined; part = parts[0]) {
-    if (typeof part === 'object' && part.isStatement && /^(?:end|el)/.test(part.words.peek())) break;
+    if (typeof part === 'object' && part.isStatement && /^(?:end|el)/.test(part.tokens.peek())) break;
     parts.shift();
     if (typeof part === 'string') statements.push(print(() => part));
-    else statements.push(part.isStatement ? readStatement(part.words, parts) : print(readToEnd(part.words)));
+    else statements.push(part.isStatement ? readStatement(part.tokens, parts) : print(readToEnd(part.tokens)));
   }
   return (run, output) => {
     // A pending `break` or `continue` (`jump`) skips the remaining statements.
@@ -60,9 +60,9 @@ function readStatement(words: Tokens, parts: Part[]): Statement {
 /** Consumes the next part if it is the statement `word`. */
 function takeStatement(parts: Part[], word: string): Tokens | undefined {
   const [part] = parts;
-  if (typeof part !== 'object' || !part.words.take(word)) return undefined;
+  if (typeof part !== 'object' || !part.tokens.take(word)) return undefined;
   parts.shift();
-  return part.words;
+  return part.tokens;
 }
 
 function readIf(words: Tokens, parts: Part[]): Statement {

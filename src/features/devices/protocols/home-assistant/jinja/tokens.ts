@@ -3,7 +3,7 @@ import { describeGiven } from '../../../../../base/option-checks.js';
 import { unsupported } from './values.js';
 
 /** Literal text between tags, or the tokens of an output (`{{ }}`) or a statement (`{% %}`). */
-export type Part = string | { readonly isStatement: boolean; readonly words: Tokens };
+export type Part = string | { readonly isStatement: boolean; readonly tokens: Tokens };
 
 /** The tokens of one tag, which a parser consumes from the front. */
 export class Tokens {
@@ -25,15 +25,15 @@ export class Tokens {
   }
 
   /** Consumes the next token if it equals the given one, and returns whether it did. */
-  take(word: string): boolean {
-    if (this.peek() !== word) return false;
+  take(token: string): boolean {
+    if (this.peek() !== token) return false;
     this.#at += 1;
     return true;
   }
 
   /** Consumes this token. Throws `protocol` if the next token is a different one. */
-  expect(word: string): void {
-    if (!this.take(word)) throw this.unexpected();
+  expect(token: string): void {
+    if (!this.take(token)) throw this.unexpected();
   }
 
   /** Consumes an identifier. Throws if the next token is not one. */
@@ -61,7 +61,7 @@ export function splitTemplate(text: string): Part[] {
     if (length < 0) throw unsupported('a tag without an end');
     const trims = rest[length - 1] === '-';
     if (tag[1] !== '#') {
-      parts.push({ isStatement: tag[1] === '%', words: new Tokens(trims ? tokens.slice(0, -1) : tokens) });
+      parts.push({ isStatement: tag[1] === '%', tokens: new Tokens(trims ? tokens.slice(0, -1) : tokens) });
     }
     rest = trims ? rest.slice(length + 2).trimStart() : rest.slice(length + 2);
   }
