@@ -88,7 +88,7 @@ export async function startParts(
   usage: Usage = new Usage(environment),
 ): Promise<RunningParts> {
   const undo = new UndoStack();
-  const { clock, random, logger, metrics } = environment;
+  const { clock, logger, metrics } = environment;
   // Connections that arrive before the links exist are held, and handed over once the links have started.
   const earlyConnections = new EarlyConnections();
   let accept = (connection: Connection): void => earlyConnections.hold(connection);
@@ -121,27 +121,10 @@ export async function startParts(
     undo.push(() => links.stop(0));
     earlyConnections.release(accept);
     membership.attachStreams(links);
-    const shared = { links, membership, clock, logger, metrics };
-    const tables = new SharedTables(shared);
-    // The codecs for RSocket clients that are not scalebus nodes.
-    const foreignCodecs = [foreignJsonCodec, createPlainMsgpackCodec()];
-    const rsocketClientDeps = { foreignCodecs, accounts, forwardsClients: options.rsocketForwarding };
-    const tags = { ...environment.hostTags, ...options.tags };
+    const tables = new SharedTables({ links, membership, clock, logger, metrics });
     const featureTables = openTables(tables, membership, options.tags);
-    const readHeapLimit = (): number => environment.readHeap?.().limitBytes ?? 0;
-    const rpc = new NodeRpc(
-      { ...shared, tables, random: random.fork('rpc'), codec, ...rsocketClientDeps, usage, tags, readHeapLimit },
-      options.rpc,
-      // Passing a list of middleware, even an empty one, turns on the propagation of request contexts.
-      options.context || options.middleware.length > 0 ? options.middleware : undefined,
-    );
-    // `usage.late` limits the handlers that keep running after their caller has gone.
-    const busDeps = { exposeStacks: options.exposeStacks, late: usage.lateHandlers, contexts: rpc.contexts };
-    const bus = createClusterBus(
-      { ...shared, tables, random: random.fork('bus'), self: links.self, codec: busCodec, ...busDeps },
-      options.bus,
-    );
-    logBusErrors(bus, logger, metrics);
+    const messagingDeps = { links, membership, tables, codec, busCodec, accounts, usage };
+    const { rpc, bus } = createMessaging(environment, options, messagingDeps);
     const stopTelemetry = startTelemetry(bus, environment, options);
     await rpc.start();
     undo.push(() => rpc.stop());
@@ -167,6 +150,42 @@ export async function startParts(
     await undo.run();
     throw error;
   }
+}
+
+interface MessagingDeps extends Pick<RunningParts, 'links' | 'membership' | 'tables'> {
+  readonly codec: ReturnType<typeof createMsgpackCodec>;
+  readonly busCodec: ReturnType<typeof chooseBusCodec>;
+  readonly accounts: LinkAccounts;
+  readonly usage: Usage;
+}
+
+/** Creates the RPC layer and the event bus, without starting them. */
+function createMessaging(
+  environment: NodeEnvironment,
+  options: ResolvedCoreOptions,
+  { links, membership, tables, codec, busCodec, accounts, usage }: MessagingDeps,
+): { rpc: NodeRpc; bus: ReturnType<typeof createClusterBus> } {
+  const { clock, random, logger, metrics } = environment;
+  const shared = { links, membership, clock, logger, metrics };
+  // The codecs for RSocket clients that are not scalebus nodes.
+  const foreignCodecs = [foreignJsonCodec, createPlainMsgpackCodec()];
+  const rsocketClientDeps = { foreignCodecs, accounts, forwardsClients: options.rsocketForwarding };
+  const tags = { ...environment.hostTags, ...options.tags };
+  const readHeapLimit = (): number => environment.readHeap?.().limitBytes ?? 0;
+  const rpc = new NodeRpc(
+    { ...shared, tables, random: random.fork('rpc'), codec, ...rsocketClientDeps, usage, tags, readHeapLimit },
+    options.rpc,
+    // Passing a list of middleware, even an empty one, turns on the propagation of request contexts.
+    options.context || options.middleware.length > 0 ? options.middleware : undefined,
+  );
+  // `usage.lateHandlers` limits the handlers that keep running after their caller has gone.
+  const busDeps = { exposeStacks: options.exposeStacks, late: usage.lateHandlers, contexts: rpc.contexts };
+  const bus = createClusterBus(
+    { ...shared, tables, random: random.fork('bus'), self: links.self, codec: busCodec, ...busDeps },
+    options.bus,
+  );
+  logBusErrors(bus, logger, metrics);
+  return { rpc, bus };
 }
 
 /**

@@ -155,18 +155,24 @@ export function Apply({ area, text, onDone, original, findWarning, children }: A
             tone="info"
             text={isRenamed ? `${original.id} stays as it is. Delete it if you want only the new name.` : ''}
           />
-          {changes.map(({ id, action, before, after }) => (
-            <div key={id} class="stack">
-              <p>
-                <Badge of={action} /> <Code of={id} />
-              </p>
-              <Difference before={before} after={after} />
-              {before === after && <p class="muted">Only a secret or an attached file changes.</p>}
-            </div>
+          {changes.map((change) => (
+            <ResourceChange key={change.id} of={change} />
           ))}
         </Dialog>
       )}
     </footer>
+  );
+}
+
+function ResourceChange({ of: { id, action, before, after } }: { of: ResourceDifference }): VNode {
+  return (
+    <div class="stack">
+      <p>
+        <Badge of={action} /> <Code of={id} />
+      </p>
+      <Difference before={before} after={after} />
+      {before === after && <p class="muted">Only a secret or an attached file changes.</p>}
+    </div>
   );
 }
 

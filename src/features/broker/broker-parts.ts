@@ -88,12 +88,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     batching: deps.durablePublisher?.pace,
     // With replication, a QoS 2 message of a persistent session is acknowledged only after its job has published it.
     qos2AwaitsSinks: deps.durablePublisher !== undefined,
-    observer: {
-      onDelivery: () => undefined,
-      onEnded: () => undefined,
-      onIncoming: () => undefined,
-      onDropped: ({ clientId }, { message }, why) => reports.drop(why, clientId, message.topic),
-    },
+    observer: createDropObserver(reports),
     // A handler on the bus may fail for a message. An MQTT 5 client then gets an error code. It is not made to resend,
     // because a message that always fails would block all its later ones. Older versions have no error codes, so
     // `resends` withholds the acknowledgement for a limited time, which makes the client resend.
@@ -121,6 +116,18 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
   void cluster.ready.then(() => busRoutes.start());
   cluster.start();
   return { cluster, busRoutes, sessions, retained, resends };
+}
+
+/** Creates an observer of sessions that only reports dropped messages. */
+function createDropObserver(
+  reports: PartsDeps['reports'],
+): ConstructorParameters<typeof BrokerSessions>[0]['observer'] {
+  return {
+    onDelivery: () => undefined,
+    onEnded: () => undefined,
+    onIncoming: () => undefined,
+    onDropped: ({ clientId }, { message }, why) => reports.drop(why, clientId, message.topic),
+  };
 }
 
 /**

@@ -91,9 +91,7 @@ export function edgeHandlers(
   // node may forbid.
   const allowsRecordExtension = codec.createEncoder(new Set()).takesPacked === true;
   const preEncode: Preparation = (message) => preEncodeMessage(message, allowsRecordExtension);
-  // The memory and rate limits that all `send` channels of one edge share. A change of the edge's account creates a new
-  // `Principal` object, so the edge then gets new limits with its new quotas.
-  const uploadLimitsByEdge = new WeakMap<Principal, Pick<StorePartsDeps, 'capacity' | 'throttle'>>();
+  const uploadLimitsOf = createUploadLimitsFinder(host);
   return {
     plan: ({ offered }, context) => {
       authorizeEdge(context);
@@ -132,10 +130,8 @@ export function edgeHandlers(
         return (transfer) =>
           storeTransfer(transfer, { edge: authorizeEdge(context), stream, sources: authorizeWrite(stream, context) });
       };
-      const edge = authorizeEdge(context);
-      const shared = uploadLimitsByEdge.get(edge) ?? createUploadLimits(host, edge);
-      uploadLimitsByEdge.set(edge, shared);
-      return storeParts(messages, { open, compressor, ...shared });
+      const limits = uploadLimitsOf(authorizeEdge(context));
+      return storeParts(messages, { open, compressor, ...limits });
     },
     cutOff: (_, context) => {
       authorizeEdge(context);
@@ -144,6 +140,21 @@ export function edgeHandlers(
     ...followHandlers(access, streams, paths, positionLimit),
     ...fileHandlers(host, authorizeEdge),
     ...deviceRequestHandlers(host, authorizeEdge),
+  };
+}
+
+type UploadLimits = Pick<StorePartsDeps, 'capacity' | 'throttle'>;
+
+/**
+ * Creates the lookup of the memory and rate limits that all `send` channels of one edge share. A change of the edge's
+ * account creates a new `Principal` object, so the edge then gets new limits with its new quotas.
+ */
+function createUploadLimitsFinder(host: FeatureHost): (edge: Principal) => UploadLimits {
+  const limitsByEdge = new WeakMap<Principal, UploadLimits>();
+  return (edge) => {
+    const limits = limitsByEdge.get(edge) ?? createUploadLimits(host, edge);
+    limitsByEdge.set(edge, limits);
+    return limits;
   };
 }
 
@@ -329,6 +340,6 @@ function checkFollowedPatterns(patterns: readonly string[] = []): void {
 }
 
 /** Creates the memory and rate limits for the records that one edge sends. */
-function createUploadLimits(host: FeatureHost, edge: Principal): Pick<StorePartsDeps, 'capacity' | 'throttle'> {
+function createUploadLimits(host: FeatureHost, edge: Principal): UploadLimits {
   return { capacity: new EdgeCapacity(), throttle: createRecordThrottle(usageOf(host), edge, host.environment.clock) };
 }

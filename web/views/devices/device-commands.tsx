@@ -80,36 +80,49 @@ export function Commands({
         />
       ))}
       {mayChange && commands !== undefined && (
-        <Table
-          name="Commands"
-          rows={Object.entries(commands)}
-          keyOf={([name]) => name}
-          empty="Its product has no commands."
-          columns={[
-            ['Command', ([name, model]) => <Titled name={name} model={model} />],
-            ['Input', ([, { input }]) => input && (limitsToText(input) || input.type), 'wide'],
-            [
-              'Actions',
-              ([name, model]) => (
-                <DialogButton label="Send" name={titleOf(name, model)}>
-                  {(close) => (
-                    <Dialog
-                      label={toVisible(`Send ${titleOf(name, model)}`, 60)}
-                      question={confirmation}
-                      run={async (values) => send(readCommand(values, name, model))}
-                      onClose={close}
-                    >
-                      <CommandFields command={model} />
-                    </Dialog>
-                  )}
-                </DialogButton>
-              ),
-              'right',
-            ],
-          ]}
-        />
+        <CommandTable commands={commands} confirmation={confirmation} send={send} />
       )}
     </Card>
+  );
+}
+
+interface CommandTableProps {
+  commands: Readonly<Record<string, CommandModel>>;
+  confirmation: string;
+  send: (command: ReturnType<typeof readCommand>) => Promise<void>;
+}
+
+/** Lists the commands of a product, each with a button that sends it. */
+function CommandTable({ commands, confirmation, send }: CommandTableProps): VNode {
+  return (
+    <Table
+      name="Commands"
+      rows={Object.entries(commands)}
+      keyOf={([name]) => name}
+      empty="Its product has no commands."
+      columns={[
+        ['Command', ([name, model]) => <Titled name={name} model={model} />],
+        ['Input', ([, { input }]) => input && (limitsToText(input) || input.type), 'wide'],
+        [
+          'Actions',
+          ([name, model]) => (
+            <DialogButton label="Send" name={titleOf(name, model)}>
+              {(close) => (
+                <Dialog
+                  label={toVisible(`Send ${titleOf(name, model)}`, 60)}
+                  question={confirmation}
+                  run={async (values) => send(readCommand(values, name, model))}
+                  onClose={close}
+                >
+                  <CommandFields command={model} />
+                </Dialog>
+              )}
+            </DialogButton>
+          ),
+          'right',
+        ],
+      ]}
+    />
   );
 }
 

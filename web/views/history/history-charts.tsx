@@ -246,18 +246,7 @@ function Charts({
   alarms: readonly Alarm[];
   products: readonly ProductModel[];
 }): VNode {
-  // `isUnrecorded` means that the reports of these devices are stored nowhere: neither in a history, the dedicated
-  // store of readings, nor in an event stream.
-  const {
-    wish: request,
-    span,
-    every: period,
-    series,
-    known: availableProperties,
-    notes,
-    hasHistory,
-    isUnrecorded,
-  } = shown;
+  const { wish: request, span, every: period, series, known: availableProperties, notes } = shown;
   const charts = useMemo(() => putFirst(seriesToCharts(series, products, request), request.first), [shown, products]);
   const aggregate = aggregates.find(([name]) => name === request.aggregate)?.[1];
   const hasOmittedCharts =
@@ -274,20 +263,7 @@ function Charts({
         }
       />
       {charts.length === 0 ? (
-        <div class="card">
-          {hasHistory || (notes.length === 0 && !isUnrecorded) ? (
-            <NextStep
-              text="No numbers were reported in this range."
-              action={
-                request.from === '30d'
-                  ? undefined
-                  : { label: 'Show the last 30 days', href: linkWith({ from: '30d', to: '', every: '' }) }
-              }
-            />
-          ) : (
-            <NoHistory text="No history records these reports. With a history, charts appear here." />
-          )}
-        </div>
+        <NoCharts shown={shown} />
       ) : (
         <>
           <div class="columns">
@@ -310,5 +286,28 @@ function Charts({
         </>
       )}
     </>
+  );
+}
+
+/** Explains why there is nothing to draw. */
+function NoCharts({ shown }: { shown: ShownHistory }): VNode {
+  // `isUnrecorded` means that the reports of these devices are stored nowhere: neither in a history, the dedicated
+  // store of readings, nor in an event stream.
+  const { wish: request, notes, hasHistory, isUnrecorded } = shown;
+  return (
+    <div class="card">
+      {hasHistory || (notes.length === 0 && !isUnrecorded) ? (
+        <NextStep
+          text="No numbers were reported in this range."
+          action={
+            request.from === '30d'
+              ? undefined
+              : { label: 'Show the last 30 days', href: linkWith({ from: '30d', to: '', every: '' }) }
+          }
+        />
+      ) : (
+        <NoHistory text="No history records these reports. With a history, charts appear here." />
+      )}
+    </div>
   );
 }

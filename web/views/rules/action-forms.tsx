@@ -169,24 +169,7 @@ export function NotifyForm({ of }: ActionProps): VNode {
           isWide
         />
       )}
-      {mail.isGiven && (
-        <>
-          <TextField
-            label="Server"
-            of={mail.field('server')}
-            hint="smtp://mail.example.com:587"
-            keepsEmptyField
-            isCode
-            isWide
-          />
-          <TextField label="User" of={mail.field('user')} />
-          <TextField label="Password" of={mail.field('password')} hint="${RULE_MAIL_PASSWORD}" isCode />
-          <TextField label="Sender" of={mail.field('from')} keepsEmptyField />
-          <StringListField label="To" of={mail.field('to')} hint="ann@example.com" />
-          <TextField label="Subject" of={of.field('subject')} hint="The message" isWide />
-          <OtherFields of={mail} known={['server', 'user', 'password', 'from', 'to']} />
-        </>
-      )}
+      {mail.isGiven && <MailFields of={of} />}
       <div class="line">
         <TextField label="Message" of={text} keepsEmptyField isWide />
         <Select
@@ -209,6 +192,28 @@ export function NotifyForm({ of }: ActionProps): VNode {
           hasWebhook ? 'headers' : '',
         ]}
       />
+    </>
+  );
+}
+
+function MailFields({ of }: { of: YamlCursor }): VNode {
+  const mail = of.field('mail');
+  return (
+    <>
+      <TextField
+        label="Server"
+        of={mail.field('server')}
+        hint="smtp://mail.example.com:587"
+        keepsEmptyField
+        isCode
+        isWide
+      />
+      <TextField label="User" of={mail.field('user')} />
+      <TextField label="Password" of={mail.field('password')} hint="${RULE_MAIL_PASSWORD}" isCode />
+      <TextField label="Sender" of={mail.field('from')} keepsEmptyField />
+      <StringListField label="To" of={mail.field('to')} hint="ann@example.com" />
+      <TextField label="Subject" of={of.field('subject')} hint="The message" isWide />
+      <OtherFields of={mail} known={['server', 'user', 'password', 'from', 'to']} />
     </>
   );
 }

@@ -156,23 +156,27 @@ function keyCommands(
           path,
         ]),
     }),
-    defineNodeCommand({
-      usage: 'registry watch [path]',
-      summary: 'print a path and all keys below it, and then each change',
-      flags: fields({
-        file: configFileFlag,
-        afterRevision: flag('--after <REVISION>', 'print only the changes after this revision', nonNegativeInteger),
-      }),
-      run: async (runtime, { path = '/', ...flags }) => {
-        if (usesConsole(runtime, flags)) {
-          const events = watchAtConsole(runtime, withoutLastSlash(path), flags.afterRevision);
-          for await (const event of events) runtime.print(event, eventToLines(event));
-        } else {
-          await useDirectly(runtime, flags, ({ registry }) => watchKeys(runtime, registry, path, omitFileFlag(flags)));
-        }
-      },
-    }),
+    watchCommand(useDirectly),
   ];
+}
+
+function watchCommand(useDirectly: UseRegistry): FeatureEntry {
+  return defineNodeCommand({
+    usage: 'registry watch [path]',
+    summary: 'print a path and all keys below it, and then each change',
+    flags: fields({
+      file: configFileFlag,
+      afterRevision: flag('--after <REVISION>', 'print only the changes after this revision', nonNegativeInteger),
+    }),
+    run: async (runtime, { path = '/', ...flags }) => {
+      if (usesConsole(runtime, flags)) {
+        const events = watchAtConsole(runtime, withoutLastSlash(path), flags.afterRevision);
+        for await (const event of events) runtime.print(event, eventToLines(event));
+      } else {
+        await useDirectly(runtime, flags, ({ registry }) => watchKeys(runtime, registry, path, omitFileFlag(flags)));
+      }
+    },
+  });
 }
 
 function lockAndCopyCommands(useDirectly: UseRegistry, withRegistry: WithRegistry): readonly FeatureEntry[] {

@@ -244,11 +244,26 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     }
     return undefined;
   };
+  return createBatchLink(context, {
+    encode: (message) => format.encode(message, query),
+    post,
+    close: () => Promise.resolve(client.close()),
+  });
+}
+
+interface BatchPoster {
+  readonly encode: (message: EncodedMessage<string>['message']) => ReturnType<HttpSettings['format']['encode']>;
+  readonly post: (items: readonly EncodedMessage<string>[], outcome: BatchOutcome) => Promise<Refusal | undefined>;
+  readonly close: () => Promise<void>;
+}
+
+/** Creates a link that encodes and posts each batch, and decides whether the server's rejections can be trusted. */
+function createBatchLink(context: BridgeContext, { encode, post, close }: BatchPoster): BridgeLink {
   let previousBatchSucceeded = true;
   return {
     async send(batch) {
       const outcome = new BatchOutcome(batch, context);
-      const items = await outcome.encodeInSlices((message) => format.encode(message, query));
+      const items = await outcome.encodeInSlices(encode);
       let acceptedRequests = 0;
       await outcome.send(items, async (subset) => {
         const refusal = await post(subset, outcome).catch(connectionResetToRefusal);
@@ -261,7 +276,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
       if (items.length > 0) previousBatchSucceeded = acceptedRequests > 0;
       return areRejectionsTrusted ? outcome.failures() : requireWitnesses(outcome.failures(), items);
     },
-    close: () => Promise.resolve(client.close()),
+    close,
   };
 }
 
