@@ -63,7 +63,7 @@ export function addCommands(
 }
 
 /**
- * Creates the command for an operation. The command calls the service method that `operation.methodDescriptor` describes, and
+ * Creates the command for an operation. The command calls the service method that `operation.wire` describes, and
  * prints the response.
  */
 function toCommand(operation: Operation, cli: PlainCommand): Command {

@@ -43,7 +43,7 @@ const columnsMax = 100_000;
 export class TableNumbers {
   readonly #hints: NumberHints;
   /**
-   * Evidence per column. `unambiguous` counts the cells that allow only one decimal separator. `ambiguous` counts ambiguous cells
+   * Evidence per column. `unambiguous` counts the cells that allow only one decimal separator. `ambiguous` counts cells
    * such as `1.250`, by the separator in them.
    */
   readonly #columnTallies = new Map<string, { readonly unambiguous: Tally; readonly ambiguous: Tally }>();

@@ -177,7 +177,7 @@ export function noteMissingFields(run: RuleValue, ast: ASTNode): RuleValue {
 }
 
 /**
- * True if the missing field can explain the error message `errorMessage`. An expression may tolerate a missing field and fail
+ * True if the missing field can explain `errorMessage`. An expression may tolerate a missing field and fail
  * for another reason.
  */
 function mayCause({ names }: Path, errorMessage: string): boolean {

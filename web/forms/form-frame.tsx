@@ -35,7 +35,7 @@ export interface FormField {
   readonly isContainerItem?: boolean;
   /** Controls to show beside the label. */
   readonly labelControls?: ComponentChildren;
-  /** Sets the value, or the part of it at the path `subPath`. `undefined` removes it. */
+  /** Sets the value, or the part of it at `subPath`. `undefined` removes it. */
   readonly change: (subPath: Path, value: unknown) => void;
 }
 

@@ -498,7 +498,7 @@ export class Usage {
 interface HoldingContext {
   readonly totals: { all: number; stored: number };
   readonly isStored: boolean;
-  /** The holding of `Payer.loginHolding`, which receives the same counts but no bytes. */
+  /** The holding of `Payer.part`, which receives the same counts but no bytes. */
   readonly loginHolding: Holding | undefined;
   readonly backstop: HeapBackstop | undefined;
   readonly meter: UsageMeter | undefined;

@@ -92,8 +92,8 @@ export class LongValues {
   }
 
   /**
-   * Returns a promise of the complete message for one subscription. `subscription` is any object that identifies the
-   * subscription, and `id` is the client's id for it. Each message is a copy of the JSON, and one is assembled per turn
+   * Returns a promise of the complete message for one subscription. `subscription` is any object that identifies
+   * it, and `id` is the client's id for it. Each message is a copy of the JSON, and one is assembled per turn
    * of the event loop. The promise rejects if `hasCapacity` then reports that the client's send queue is too long.
    *
    * Returns `undefined` if the caller must serialize the value synchronously: either it is short, or code in this

@@ -221,7 +221,7 @@ export class SocketConnection {
     }
   }
 
-  /** Counts the patterns of a subscription against the `patternBudget` budget. Returns false if it must be deferred. */
+  /** Counts the patterns of a subscription against `patternBudget`. Returns false if it must be deferred. */
   #chargeExpansions(frame: SocketFrame): boolean {
     const count = countExpansions(frame);
     return count === 0 || this.#parts.patternBudget.take(count);

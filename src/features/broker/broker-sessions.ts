@@ -184,7 +184,7 @@ export class BrokerSessions {
   leave(entry: SessionEntry, reason: string, keepsWill: boolean): void {
     const openCommand = this.#byId.get(entry.connection)?.openCommand;
     if (openCommand === undefined) return;
-    // Flush the client's messages that wait for a batch (`batching`), so that the will does not overtake them.
+    // Flush the client's messages that wait for a batch, so that the will does not overtake them.
     this.#deps.batching?.hurry(openCommand.clientId);
     this.#close(openCommand, entry.session.expiryMs, keepsWill);
     entry.end();

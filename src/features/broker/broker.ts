@@ -119,7 +119,6 @@ export class Broker implements PacketOwner {
     this.#replication = toSessionReplication(limits, deps.copies);
     const users =
       deps.users ??
-      // `defaultQuotas` sets the default quotas.
       new UserQuotas(new Usage({ clock }), { defaultQuotas: limits.quotas, verifiesUsers: deps.gate.verifiesUsers });
     const reports = new ClientReports(deps);
     this.#parts = startBrokerParts({ ...deps, log, reports, users, replication: this.#replication });

@@ -41,7 +41,7 @@ export async function examineNode(
       unsettled.join('; ') || 'nothing is being copied',
       'wait before you stop a node',
     ),
-    // `weakPoints` are single points of failure, and `listRaisedWarnings` returns the raised warnings.
+    // `weakPoints` are single points of failure.
     ...healthOf({ parts }).weakPoints().map(weakPointToFinding),
     ...healthOf({ parts }).listRaisedWarnings().map(warningToFinding),
   ];

@@ -11,7 +11,7 @@ import { coreTag } from '../node-version.js';
 import { type KeyAgreement, type BlockingMembers, secretsTable } from './key-agreement.js';
 import { secretMetrics } from './secret-metrics.js';
 
-/** Dependencies of the converter. `currentKeyId` is the id of this node's current data key. */
+/** Dependencies of the converter. `currentKeyId` refers to this node's data key. */
 export interface ConverterParts {
   readonly keys: DataKeys;
   readonly agreement: KeyAgreement;

@@ -379,7 +379,7 @@ export class HostedStream {
     const consumers = await Promise.all(listed.map((consumer) => consumer.info()));
     const { first, next, bytes } = log;
     const followers = this.leader.replicated?.inSyncFollowers() ?? [];
-    // In the public result, `home` is the leader, `firstFollower` its first in-sync follower, and `copyNodes` all of them.
+    // In the public result, `home` is the leader, `copy` its first in-sync follower, and `copyNodes` all of them.
     const [firstFollower] = followers;
     const followerList = definition.copies === 3 && { copyNodes: followers };
     const nodes = {

@@ -573,7 +573,7 @@ export class LocalStreams implements StreamHost {
     if (stored.stoppedMs === undefined && first === next) stream.missedSince(stored.createdMs);
   }
 
-  /** Opens a stream, or joins an opening in progress. The previous log `previousLog` is closed first. */
+  /** Opens a stream, or joins an opening in progress. `previousLog` is closed first. */
   #open(name: string, stored: StoredStream, previousLog?: Log): Promise<HostedStream> {
     const running = this.#opening.get(name);
     if (running !== undefined) return running;

@@ -41,7 +41,7 @@ export interface OutEvent {
 }
 
 /**
- * Writes the start of a record of the kind `recordKind.chosenGroups`, which names the groups for which the publisher chose the
+ * Writes the start of a record of the kind `recordKind.won`, which names the groups for which the publisher chose the
  * receiving node. The body of the event MUST follow.
  */
 export function writeWonHead(frame: ByteWriter, event: OutEvent, chosenGroups: readonly string[]): void {

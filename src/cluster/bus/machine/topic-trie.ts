@@ -295,7 +295,7 @@ export class TopicTrie<T extends object, M> {
     if (this.#wildcardCount > 0) walkTopic(this.#root, this.#scan, 0, found);
     const first = found[0];
     const isOnlyMatch = found.length === 1 && (slot === undefined || hasNoValues(slot));
-    // Fast path for exactly one matching value. A match is either a value or a trie node, and a node's `first.soleValue` is
+    // Fast path for exactly one matching value. A match is either a value or a trie node, and a node's `first.one` is
     // set only if it has a single value.
     const soleValue = first instanceof TrieNode ? first.one : first;
     if (!isOnlyMatch || soleValue === undefined) return this.#matchAll(slot, topic);

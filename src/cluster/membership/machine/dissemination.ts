@@ -12,7 +12,7 @@ interface Update {
   isFresh: boolean;
 }
 
-/** How long an update is fresh: for the fraction `transmissionFraction` of its transmissions, but for no fewer than `transmissionsMin`. */
+/** How long an update is fresh: for `transmissionFraction` of its transmissions, but at least `transmissionsMin`. */
 export interface Freshness {
   readonly transmissionFraction: number;
   readonly transmissionsMin: number;

@@ -154,7 +154,7 @@ export class MemberStates {
     this.#applySuspicion(now, slot, { kind: 'suspect', ...report, refused: false }, out);
     const suspicion = suspicions.find(slot);
     if (suspicion === undefined) return;
-    // `declaredFailedBy` is the member that has declared the suspect failed. Unknown names do not count.
+    // A declaration of failure counts only if it comes from a known member.
     if (table.findSlot(report.from) >= 0) suspicion.declaredFailedBy = report.from;
     suspicions.countVerdictAsRefusal(suspicion, self.life.name);
     if (acceptsFailureReport(now, suspicion, this.#parts)) {

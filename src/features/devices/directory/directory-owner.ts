@@ -425,7 +425,7 @@ function toGetResponse(record: DeviceRecord, request: OwnerCalls['get'][0], wire
 /**
  * Values are ordered by the number of the connection through which they arrived. If the record has values with a higher
  * number than the device's current connection, all its new values would count as older and be ignored. This returns a
- * notice that makes the holder raise its number. It has the form of an eviction, but `currentSession` and the session -1 mean
+ * notice that makes the holder raise its number. It has the form of an eviction, but `stays` and the session -1 mean
  * that no session ends.
  */
 function findConnectionNumberNotice(

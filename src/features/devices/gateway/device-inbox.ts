@@ -371,7 +371,7 @@ export class DeviceInbox {
   }
 
   /**
-   * Handles an item of a retained message of the topic `retainedTopic`. It updates state, but is not published as an event.
+   * Handles an item of a retained message of `retainedTopic`. It updates state, but is not published as an event.
    */
   #onRetained(
     item: DeviceItem | (DecodedItem & { kind: 'offline' }),

@@ -370,7 +370,7 @@ export class Compactor {
     try {
       await wait(() => !this.#isFlushing && this.#jobs.size === 0);
       const { to: targetPartition, from: sourcePartition, ...devices } = rewrite;
-      // A move between partitions runs this method twice: on the partition that loses the device, with `targetPartition` set, which
+      // A move between partitions runs this method twice: on the partition that loses the device, with `to` set, which
       // then calls it on the partition that receives the device, with `from` set.
       if (targetPartition !== undefined) {
         // The target's partition copies the data. Nothing is flushed here meanwhile, so the commit removes exactly what

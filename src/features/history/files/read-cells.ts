@@ -161,7 +161,6 @@ export class ValueReader {
   }
 
   #refuse(text: string): never {
-    // `decimalSeparator` is the decimal separator that the user has specified.
     const example = `1234${this.#hints.decimalSeparator ?? '.'}5`;
     throw invalid(`${describeGiven(text)} is no plain number: write it as ${example}; a string begins with '`);
   }

@@ -27,7 +27,7 @@ export function listArrivalProducts(text: string): readonly string[] {
 
 /**
  * Returns a warning if a rule uses the arrival time for readings that have their own timestamps. `products` comes from
- * `listArrivalProducts`. `productsWithTimestamps` are the products whose readings have timestamps. It contains `*` if a protocol
+ * `listArrivalProducts`. `productsWithTimestamps` contains `*` if a protocol
  * profile, which converts the messages of devices, supplies timestamps for any product.
  */
 export function findArrivalWarning(

@@ -2,7 +2,7 @@ import { matchesPattern, topicToSegments } from '../../../base/topic.js';
 
 /**
  * Returns a hint for the author of a rule that seems to do nothing, such as a likely mistake in a topic. `from` has the
- * rule's patterns and `counters` its statistics, in which `in` counts all events and `missingFieldCount` those that lacked a
+ * rule's patterns and `counters` its statistics, in which `in` counts all events and `unknown` those that lacked a
  * field. `topics` is a sample of published topics, and `missingField` the last field that was missing from an event.
  */
 export function findHint(
@@ -42,7 +42,7 @@ function findMissingFieldHint(
     matched = 0,
   } = counters;
   // The rule has produced no output, and every evaluation lacked a field. A new rule also evaluates the stored latest
-  // values of devices. Those count in `matched` and `missingFieldCount` but are not events, so compare with the larger total.
+  // values of devices. Those count in `matched` and `unknown` but are not events, so compare with the larger total.
   if (outputCount === 0 && missingFieldCount >= Math.max(eventCount - failed, matched)) {
     return `no event had the field ${field}; check its name`;
   }

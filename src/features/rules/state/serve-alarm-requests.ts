@@ -18,7 +18,7 @@ export function serveAlarmRequests(
 ): BusSubscription {
   const respond = ({ topic, captures, value, headers }: BusEvent): unknown => {
     const parsed = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
-    // If alarm changes are recorded in the history (`history`), `by` must name the authenticated account.
+    // If alarm changes are recorded in the history, `by` must name the authenticated account.
     const request = host?.history?.isOn === true ? attributeToAccount(parsed, headers) : parsed;
     const [action, keyed] = [topic.endsWith('/clear') ? 'clear' : 'acknowledge', findKeyed()] as const;
     if (headers[scopedHeader] === undefined) return keyed?.request(action, request);

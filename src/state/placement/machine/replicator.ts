@@ -21,7 +21,7 @@ import type { Transfers } from './transfers.js';
  *
  * A follower is `greeted` when `follow` was sent. Its `holding` response has its *history*, a summary of the changes
  * that it has. It is then `queued` for a transfer, `loading` while it gets the records, and `live` from its first
- * acknowledgement (`acknowledgedNumber`) on. Each attempt has a number, and responses to an older one are ignored. If a follower is
+ * acknowledgement (`held`) on. Each attempt has a number, and responses to an older one are ignored. If a follower is
  * silent, the next node in rank is added; after `restartMs` its attempt starts again.
  *
  * Invariants:
@@ -146,7 +146,7 @@ export class Replicator {
     return true;
   }
 
-  /** Handles `acknowledgedNumber`: a follower has all changes up to a number. */
+  /** Handles `held`: a follower has all changes up to a number. */
   onHeld(slot: SlotState, ownership: Ownership, from: string, message: { attempt: number; number: number }): void {
     const follower = ownership.followers.get(from);
     if (follower?.attempt !== message.attempt) return;

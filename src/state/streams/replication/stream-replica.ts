@@ -190,7 +190,7 @@ export class StreamReplica {
     });
   }
 
-  /** Makes this node the leader of a stream that it has hosted without replication so far. `storeRow` stores the row. */
+  /** Makes this node the leader of a stream that it has hosted without replication so far. */
   adopt(storeRow: (held: HeldStream) => Promise<void>): Promise<void> {
     // Queue this outside `#enqueueStep`, because the log must not be opened before the row is replaced.
     const rowStored = this.#steps.then(() => storeRow(this.#held));

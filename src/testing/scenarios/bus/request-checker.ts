@@ -5,8 +5,7 @@ const lateMaxMs = 1000;
 
 /**
  * Checks the calls of `bus.request` and `bus.publishConfirmed` in the `events` simulation scenario. Each must settle no
- * later than shortly after its deadline, with its own response or a `ClusterError`. Violations are collected in
- * `violations`.
+ * later than shortly after its deadline, with its own response or a `ClusterError`.
  */
 export class RequestChecker {
   readonly violations: string[] = [];

@@ -304,7 +304,7 @@ export class BrokerSlot {
     return done(codes.success);
   }
 
-  /** Lists all sessions, or only the session of the client id `clientIdFilter`. */
+  /** Lists all sessions, or only the session of `clientIdFilter`. */
   list(clientIdFilter: string | undefined): readonly ClientSummary[] {
     const { all } = this.clients;
     return (clientIdFilter === undefined ? [...all.values()] : [all.get(clientIdFilter)])

@@ -52,7 +52,7 @@ interface BodyEncoding extends Pick<Request, 'key' | 'size'> {
 /**
  * Serves devices by CoAP. The path is the topic: POST and PUT send a message to the gateway, and GET fetches or
  * observes commands. `CoapEndpoint` handles acknowledgements and retransmission below it. Requests with the same
- * credentials share one `RequestClient`, whose `commandQueue` queues the commands.
+ * credentials share one `RequestClient` and its `commandQueue`.
  *
  * Codes used here: 2.04 Changed, 2.05 Content, 4.02 Bad Option, 4.05 Method Not Allowed, 4.06 Not Acceptable and 4.15
  * Unsupported Content-Format.

@@ -103,7 +103,7 @@ export class ZookeeperClient {
     return [operations.create, path, text, 1, allPermissions, ...identity, mode === 'lasting' ? 0 : 3];
   }
 
-  /** Resolves with the response, or with `undefined` if the server returned one of the `expectedErrorCodes` error codes. */
+  /** Resolves with the response, or with `undefined` if the server returned one of `expectedErrorCodes`. */
   async call(operation: Operation, ...expectedErrorCodes: number[]): Promise<ByteReader | undefined> {
     const socket = await this.#open();
     this.#lastRequestId = (this.#lastRequestId % 0x7fff_ffff) + 1;
