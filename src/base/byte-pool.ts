@@ -9,8 +9,8 @@ export class BytePool {
   /** Offset in the writer's buffer at which the current message begins. */
   #start = 0;
   /**
-   * The writer's buffer as of the last `end`. Its `ArrayBuffer` is cached in `#arrayBuffer`, because creating a view from
-   * that is faster than `subarray`.
+   * The writer's buffer as of the last `end`. Its `ArrayBuffer` is cached in `#arrayBuffer`, because creating a view
+   * from that is faster than `subarray`.
    */
   #bytes = this.#writer.buffer;
   #arrayBuffer = this.#bytes.buffer;

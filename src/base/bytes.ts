@@ -7,8 +7,8 @@ import { sliceToText, textInto } from './text.js';
 export const retainedBytesMax = 1_048_576;
 
 /**
- * A byte buffer that grows, with big-endian writers. `reset` empties it and keeps the memory. `take` returns a copy; `view` returns the
- * memory itself, which the next write may change.
+ * A byte buffer that grows, with big-endian writers. `reset` empties it and keeps the memory. `take` returns a copy;
+ * `view` returns the memory itself, which the next write may change.
  */
 export class ByteWriter {
   #bytes: Uint8Array;
@@ -227,8 +227,8 @@ function throwVarintRangeError(value: number): never {
 }
 
 /**
- * Reads what a `ByteWriter` wrote. The bytes may come from an unknown sender, so it never throws: a read beyond the end returns zero or
- * nothing and sets `ok` to false for good. A decoder reads a whole message and then checks `ok` once.
+ * Reads what a `ByteWriter` wrote. The bytes may come from an unknown sender, so it never throws: a read beyond the end
+ * returns zero or nothing and sets `ok` to false for good. A decoder reads a whole message and then checks `ok` once.
  */
 export class ByteReader {
   readonly #bytes: Uint8Array;

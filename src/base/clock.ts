@@ -22,7 +22,10 @@ export interface Clock {
   machineMs?(): WallMs;
   /** @internal The total time for which the event loop has run code. If it is absent, code counts as taking no time. */
   busyMs?(): number;
-  /** Calls `fire` once, at `at` or later, never inside this call. A pending timer MUST NOT keep a process alive by itself. */
+  /**
+   * Calls `fire` once, at `at` or later, never inside this call. A pending timer MUST NOT keep a process alive by
+   * itself.
+   */
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer;
   /**
    * Optional. Like `setTimer`, for a timer that is shared by many operations: `fire` does not inherit the asynchronous
@@ -35,8 +38,8 @@ export interface Clock {
    */
   mayLeaveTimer?(): boolean;
   /**
-   * Calls `run` once, after the other events of this turn of the event loop, and never inside this call. Functions of one turn run in
-   * the order of the calls. It cannot be cancelled.
+   * Calls `run` once, after the other events of this turn of the event loop, and never inside this call. Functions of
+   * one turn run in the order of the calls. It cannot be cancelled.
    */
   afterTurn(run: () => void): void;
   /**

@@ -36,14 +36,17 @@ export function findDataError(value: unknown, replace?: Replacer): DataError | u
 }
 
 /**
- * Returns a value that codecs can carry: the value itself, or a copy in this realm when a part of it comes from another one.
- * Returns `notData` when a part of it is not data; `findDataError` says which.
+ * Returns a value that codecs can carry: the value itself, or a copy in this realm when a part of it comes from another
+ * one. Returns `notData` when a part of it is not data; `findDataError` says which.
  */
 export function toDataOfThisRealm(value: unknown, replace?: Replacer): unknown {
   return isData(value, 0) ? value : copyData(value, 0, replace);
 }
 
-/** Returns a deep copy in this realm, or `notData`. Unlike with `structuredClone`, a Buffer stays a Buffer, and its pool is not copied. */
+/**
+ * Returns a deep copy in this realm, or `notData`. Unlike with `structuredClone`, a Buffer stays a Buffer, and its pool
+ * is not copied.
+ */
 export function cloneData(value: unknown, replace?: Replacer): unknown {
   return copyData(value, 0, replace);
 }
@@ -85,8 +88,8 @@ export type CheckFieldLimits = (name: string, count: number) => void;
 const fieldCheckThreshold = 1024;
 
 /**
- * Says whether a value is data of this realm, with `depth` objects around it. This is the fast check: it builds no paths and
- * allocates nothing.
+ * Says whether a value is data of this realm, with `depth` objects around it. This is the fast check: it builds no
+ * paths and allocates nothing.
  */
 export function isData(value: unknown, depth: number, checkFieldLimits?: CheckFieldLimits): boolean {
   const type = typeof value;

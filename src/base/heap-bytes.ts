@@ -2,9 +2,9 @@
  * Estimates how much heap a value takes, so that queues and caches can be limited by memory and not only by their
  * number of items.
  *
- * There are two traversals: `estimateBytes` for immutable data, and `addValueBytes` for values that the user's program owns, which may
- * change, contain cycles or have getters. The literal numbers in both approximate V8's sizes in bytes: an overhead per
- * object, field or string, 8 per reference, and 2 per character.
+ * There are two traversals: `estimateBytes` for immutable data, and `addValueBytes` for values that the user's program
+ * owns, which may change, contain cycles or have getters. The literal numbers in both approximate V8's sizes in bytes:
+ * an overhead per object, field or string, 8 per reference, and 2 per character.
  */
 import { isNumberList } from './collections/number-list.js';
 import { isMap, isPlainObject, isSet } from './data.js';
@@ -13,9 +13,9 @@ import { isMap, isPlainObject, isSet } from './data.js';
 const sizeCache = new WeakMap<object, number>();
 
 /**
- * Depth at which the traversal stops, which bounds the recursion but not the work. `estimateBytes` does not detect cycles, so a
- * value that refers to itself more than once takes exponential time. Only a program in this process can publish a
- * cycle.
+ * Depth at which the traversal stops, which bounds the recursion but not the work. `estimateBytes` does not detect
+ * cycles, so a value that refers to itself more than once takes exponential time. Only a program in this process can
+ * publish a cycle.
  */
 const depthMax = 64;
 /** Heap bytes of a number with its slot in an array. */

@@ -1,6 +1,6 @@
 /**
- * One run of a node, from start to stop: its stable name and the epoch of this run. Tables use both as the key, so that a late update about
- * an earlier run never changes a later one.
+ * One run of a node, from start to stop: its stable name and the epoch of this run. Tables use both as the key, so that
+ * a late update about an earlier run never changes a later one.
  */
 export interface NodeId {
   readonly name: string;

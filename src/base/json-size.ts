@@ -57,8 +57,8 @@ export function* exceedsStructureBytesInSlices(text: string, bytesMax: number): 
 const chunkLength = 262_144;
 
 /**
- * Advances `scan` to `end`, and subtracts estimated heap bytes from the budget `scan.remainingBytes`: 64 per object or array, 16
- * per further item, and 48 per field.
+ * Advances `scan` to `end`, and subtracts estimated heap bytes from the budget `scan.remainingBytes`: 64 per object or
+ * array, 16 per further item, and 48 per field.
  */
 function scanChunk(text: string, scan: { at: number; isInString: boolean; remainingBytes: number }, end: number): void {
   let { at, isInString: isInText, remainingBytes: left } = scan;

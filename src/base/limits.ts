@@ -1,12 +1,15 @@
 /**
- * Fixed limits. They bound the memory that an unknown peer can make this node use, and both sides of a link must have the same ones.
- * Limits that a user may want to change are options.
+ * Fixed limits. They bound the memory that an unknown peer can make this node use, and both sides of a link must have
+ * the same ones. Limits that a user may want to change are options.
  */
 
 /** RSocket's frame length field has 24 bits (RSocket 1.0, Framing Protocol). */
 export const frameBytesMax = 0xff_ffff;
 
-/** Longest topic or pattern in characters (UTF-16 units): far above real device paths, and small enough to keep many in memory. */
+/**
+ * Longest topic or pattern in characters (UTF-16 units): far above real device paths, and small enough to keep many in
+ * memory.
+ */
 export const topicLengthMax = 1024;
 
 /** Maximum number of segments in a topic or pattern. */
@@ -30,8 +33,8 @@ export const headersMax = 64;
 export const headersBytesMax = 8192;
 
 /**
- * Longest metadata of one request or item: eight times the headers of a call, so that route, token and trace of an RSocket client fit.
- * RSocket itself limits only the metadata of one frame, to 16 MiB.
+ * Longest metadata of one request or item: eight times the headers of a call, so that route, token and trace of an
+ * RSocket client fit. RSocket itself limits only the metadata of one frame, to 16 MiB.
  */
 export const metadataBytesMax = 65_536;
 

@@ -7,8 +7,8 @@ import { ClusterError } from './errors.js';
  */
 
 /**
- * Throws unless `options` is an object whose keys are all in `names`. `ownerName` names the owner of the options in the error
- * message. The check does not allocate, so it is cheap enough to run on every call.
+ * Throws unless `options` is an object whose keys are all in `names`. `ownerName` names the owner of the options in the
+ * error message. The check does not allocate, so it is cheap enough to run on every call.
  */
 export function checkOptionNames(options: unknown, names: ReadonlySet<string>, ownerName: string): void {
   const error = findOptionNameError(options, names, ownerName);

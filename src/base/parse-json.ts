@@ -19,9 +19,9 @@ export function parseJson(input: string, depthMax = 1000): unknown {
 }
 
 /**
- * Parses JSON without rounding integers: an integer above 2^53 becomes a string. `shouldQuote` receives the source text of
- * each number, and decides whether it becomes a string. Throws a `SyntaxError` for invalid JSON, and a `RangeError` for
- * nesting deeper than `depthMax`.
+ * Parses JSON without rounding integers: an integer above 2^53 becomes a string. `shouldQuote` receives the source text
+ * of each number, and decides whether it becomes a string. Throws a `SyntaxError` for invalid JSON, and a `RangeError`
+ * for nesting deeper than `depthMax`.
  */
 export function parseExactJson(
   text: string,

@@ -1,6 +1,9 @@
 import { must } from './assert.js';
 
-/** The only source of random numbers. The same seed gives the same sequence on every machine. Not for secrets: see `secrets.ts`. */
+/**
+ * The only source of random numbers. The same seed gives the same sequence on every machine. Not for secrets: see
+ * `secrets.ts`.
+ */
 export interface Random {
   /** An integer in [0, bound). `bound` is at least 1 and at most 2^32. */
   below(bound: number): number;

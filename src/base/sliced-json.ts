@@ -74,9 +74,9 @@ export function* parseJsonInSlices(text: string, chunkLength = 65_536, visitChun
 }
 
 /**
- * Like `parseJsonInSlices`, but returns an integer above 2^53 as a string instead of rounding it. `shouldQuote` receives
- * the source text of a long number, and decides whether it becomes a string. `visitChunk` receives only the chunks of the
- * first parse, in which such numbers are still rounded.
+ * Like `parseJsonInSlices`, but returns an integer above 2^53 as a string instead of rounding it. `shouldQuote`
+ * receives the source text of a long number, and decides whether it becomes a string. `visitChunk` receives only the
+ * chunks of the first parse, in which such numbers are still rounded.
  */
 export function* parseExactJsonInSlices(
   text: string,

@@ -1,4 +1,7 @@
-/** Conversion from and to UTF-8. Every JavaScript runtime has these two classes, so they are declared here and not imported. */
+/**
+ * Conversion from and to UTF-8. Every JavaScript runtime has these two classes, so they are declared here and not
+ * imported.
+ */
 declare class TextEncoder {
   encode(text: string): Uint8Array;
   encodeInto(text: string, target: Uint8Array): { read: number; written: number };
@@ -28,7 +31,8 @@ export function utf8Length(text: string): number {
     const unit = text.charCodeAt(index);
     if (unit < 0x80) continue;
     bytes += 1;
-    // Each half of a surrogate pair counts for two bytes. A half without its other half becomes U+FFFD, which has three.
+    // Each half of a surrogate pair counts for two bytes. A half without its other half becomes U+FFFD, which has
+    // three.
     if (unit >= 0x800 && !isPairHalf(text, index, unit)) bytes += 1;
   }
   return bytes;

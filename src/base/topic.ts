@@ -3,10 +3,10 @@ import { topicAlternativesMax, topicDoubleStarsMax, topicLengthMax, topicSegment
 import { describeGiven } from './option-checks.js';
 
 /**
- * Topic syntax. A topic is a path, such as `/device/boiler/7/temperature`. In a pattern a whole segment may also be `*` (any one segment),
- * `**` (any number of segments, also none), `{name}` (any one segment, which the subscriber gets by this name) or `a,b` (one of these).
- * MQTT's `+` and a final `#` mean `*` and `**`. A missing slash at the start is added, one at the end is removed, and an empty
- * segment is an error.
+ * Topic syntax. A topic is a path, such as `/device/boiler/7/temperature`. In a pattern a whole segment may also be `*`
+ * (any one segment), `**` (any number of segments, also none), `{name}` (any one segment, which the subscriber gets by
+ * this name) or `a,b` (one of these). MQTT's `+` and a final `#` mean `*` and `**`. A missing slash at the start is
+ * added, one at the end is removed, and an empty segment is an error.
  */
 
 /** One pattern without alternatives. A pattern with `a,b` expands to two of these. */

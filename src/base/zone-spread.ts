@@ -9,9 +9,9 @@ export function findOnlyZone(zones: readonly (string | undefined)[]): string | u
 }
 
 /**
- * Orders candidates for a replica so that the first ones are in distinct zones. `currentZone` is the zone that already has the
- * data. The first item of each other zone moves to the front, and the order is otherwise preserved. Items without a
- * zone are never moved to the front.
+ * Orders candidates for a replica so that the first ones are in distinct zones. `currentZone` is the zone that already
+ * has the data. The first item of each other zone moves to the front, and the order is otherwise preserved. Items
+ * without a zone are never moved to the front.
  */
 export function spreadOverZones<T>(
   candidates: readonly T[],

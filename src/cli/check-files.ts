@@ -34,8 +34,8 @@ export interface FileReport {
 
 /**
  * Implements `scalebus check`: validates a file as a node would when reading it. It starts nothing, and runs no code
- * that the file refers to. `explicitType` is the type from `--as`, and is detected if undefined. `extensions` has the custom
- * steps and functions that rules may use.
+ * that the file refers to. `explicitType` is the type from `--as`, and is detected if undefined. `extensions` has the
+ * custom steps and functions that rules may use.
  */
 export async function checkFile(
   file: string,

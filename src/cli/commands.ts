@@ -70,8 +70,8 @@ function describeError(error: unknown, json: boolean): string {
 }
 
 /**
- * Builds the tree of all commands. With `onlyNodeCommand`, only `scalebus node` is added, so that a node starts without loading
- * the others.
+ * Builds the tree of all commands. With `onlyNodeCommand`, only `scalebus node` is added, so that a node starts without
+ * loading the others.
  */
 export async function buildCommands(context: CommandContext, onlyNodeCommand = false): Promise<Command> {
   const { terminal } = context;
@@ -138,7 +138,10 @@ function addNodeCommand(program: Command, terminal: Terminal): void {
   });
 }
 
-/** Collects an option that can be repeated. It takes one word each time, so the next word is never read as another value. */
+/**
+ * Collects an option that can be repeated. It takes one word each time, so the next word is never read as another
+ * value.
+ */
 function collectRepeated(word: string, earlierValues: readonly string[] | undefined): readonly string[] {
   return [...(earlierValues ?? []), word];
 }

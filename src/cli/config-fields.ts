@@ -109,7 +109,10 @@ export const commandFields = fields({
   }),
   /** The options of `createConsole`. The other fields, flags and variables of the console override them. */
   httpConsole: consoleFields,
-  /** Runs an MQTT broker on these comma-separated addresses: `host:port`, or a URL with `ws://`, `mqtts://`, `wss://` or `unix:`. */
+  /**
+   * Runs an MQTT broker on these comma-separated addresses: `host:port`, or a URL with `ws://`, `mqtts://`, `wss://` or
+   * `unix:`.
+   */
   mqtt: text({
     flag: '--mqtt <HOST:PORT>',
     variable: 'SCALEBUS_MQTT',
@@ -216,7 +219,9 @@ export const configFields = fields({
   profile: converted(either([profileKind, sizedProfile]), (given) =>
     typeof given === 'string' ? profiles[given]() : profiles[given.kind](given.nodes),
   ),
-  /** Where locks and configuration are kept: `true` makes this node the only voter, and a list names 1, 3 or 5 voters. */
+  /**
+   * Where locks and configuration are kept: `true` makes this node the only voter, and a list names 1, 3 or 5 voters.
+   */
   registry: either(
     [
       choice([false]),

@@ -138,8 +138,8 @@ async function fetchConsoleFindings(login: Login, terminal: Terminal): Promise<r
 }
 
 /**
- * Checks the TCP ports on which the node would accept links from other nodes. `runningNodeName` is undefined unless the node is
- * already running. Returns the addresses of the ports on which nothing listens yet.
+ * Checks the TCP ports on which the node would accept links from other nodes. `runningNodeName` is undefined unless the
+ * node is already running. Returns the addresses of the ports on which nothing listens yet.
  */
 async function* checkLinkPorts(
   deps: NetworkDeps,

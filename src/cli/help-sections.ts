@@ -28,7 +28,9 @@ export const nodeFlagSections: Sections = {
   'Recovery:': 'isolated registry-accept-damage',
 };
 
-/** Sorts items into the order of the sections and pairs each with its heading. Unlisted items come last, without one. */
+/**
+ * Sorts items into the order of the sections and pairs each with its heading. Unlisted items come last, without one.
+ */
 export function sortIntoSections<Item>(
   sections: Sections,
   items: readonly Item[],

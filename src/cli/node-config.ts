@@ -37,8 +37,8 @@ export interface NodeConfig extends Pick<
 type Values = Readonly<Record<string, unknown>>;
 
 /**
- * Merges flags, environment variables and the config file. A flag wins over a variable, and a variable over the file. Throws `invalid-options` or
- * `insecure-address` and names the flag, variable or key that is wrong.
+ * Merges flags, environment variables and the config file. A flag wins over a variable, and a variable over the file.
+ * Throws `invalid-options` or `insecure-address` and names the flag, variable or key that is wrong.
  */
 export function resolveNodeConfig(flags: Flags, env: Variables): NodeConfig {
   return resolveConfig(flags, env, env);
@@ -67,8 +67,8 @@ export function checkNodeConfig(config: string): NodeConfig {
 
 /**
  * Environment variables have two uses here. Those in `env` override settings, as `SCALEBUS_LISTEN` does. Those in
- * `secretVariables` supply the secrets that the config file refers to by name. `secretVariables` is `undefined` for `scalebus
- * check`, which validates the file without the environment of the node.
+ * `secretVariables` supply the secrets that the config file refers to by name. `secretVariables` is `undefined` for
+ * `scalebus check`, which validates the file without the environment of the node.
  */
 function resolveConfig(flags: Flags, env: Variables, secretVariables: Variables | undefined): NodeConfig {
   const flagOnlyOptions = read(flagFields, merge({}, readSettings(flagFields.shape, flags, env)));

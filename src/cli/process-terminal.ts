@@ -11,7 +11,10 @@ import { devStopMaxMs, killAfterDevExits, onDevDisconnect, isDevChild } from './
 /** The commands that run nodes. Their output is only a log, so they continue if it cannot be written. */
 const servingCommands: ReadonlySet<string> = new Set(['node', 'dev']);
 
-/** The terminal of this process, which runs `command`. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
+/**
+ * The terminal of this process, which runs `command`. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that
+ * nobody else handles.
+ */
 export function createProcessTerminal(command = ''): Terminal {
   const abort = new AbortController();
   let hasReceivedSignal = false;

@@ -11,7 +11,9 @@ import { waitFor } from '../base/time/waiting.js';
 /** Time between two samples of the live view. */
 const topPeriodMs = 1000;
 
-/** `scalebus top`: members, links, subscriptions and topics with their rates, once or until the command is interrupted. */
+/**
+ * `scalebus top`: members, links, subscriptions and topics with their rates, once or until the command is interrupted.
+ */
 export async function showTop({ guest, terminal, json }: GuestCommandRuntime, once: boolean): Promise<void> {
   const { clock, signal } = terminal;
   let previous: TopSample | undefined;

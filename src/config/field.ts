@@ -139,8 +139,8 @@ export type PresenceOf<T> = T extends { readonly required: true }
 export type PresenceIn<F extends Field> = NonNullable<F['types']>['presence'];
 
 /**
- * Removes the unit from a name: `drain` for `drainMs`, and `packetMax` for `packetBytesMax`. `findShortName` does the same
- * at run time.
+ * Removes the unit from a name: `drain` for `drainMs`, and `packetMax` for `packetBytesMax`. `findShortName` does the
+ * same at run time.
  */
 type WithoutUnit<Name, In> = [Duration] extends [In]
   ? Without<Name, 'Ms'>
@@ -227,7 +227,10 @@ export interface ReadOptions {
    * line.
    */
   readonly hidesMisplacedScalars?: boolean;
-  /** Refuses a number such as `20.000`, which is twenty thousand in many countries. Stored documents may have one, so this check is off by default. */
+  /**
+   * Refuses a number such as `20.000`, which is twenty thousand in many countries. Stored documents may have one, so
+   * this check is off by default.
+   */
   readonly rejectsThousandsSeparator?: boolean;
   /**
    * Resolves a relative path.

@@ -123,7 +123,9 @@ export class TableNumbers {
   }
 }
 
-/** Whether the evidence for `separator` is too weak: a few cells such as `1,5` among many such as `1.250` may be typos. */
+/**
+ * Whether the evidence for `separator` is too weak: a few cells such as `1,5` among many such as `1.250` may be typos.
+ */
 function isWeakEvidence(separator: DecimalSeparator, unambiguous: Tally, ambiguous: Tally | undefined): boolean {
   return 2 * (unambiguous.get(separator) ?? 0) <= (ambiguous?.get(toOther(separator)) ?? 0);
 }

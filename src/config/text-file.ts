@@ -12,8 +12,8 @@ export type FileText =
     };
 
 /**
- * Reads a file that a person saved with any editor: UTF-8 and UTF-16, with or without a byte order mark. Older encodings look alike, so a file
- * in one of them is refused instead of guessed.
+ * Reads a file that a person saved with any editor: UTF-8 and UTF-16, with or without a byte order mark. Older
+ * encodings look alike, so a file in one of them is refused instead of guessed.
  */
 export function decodeTextFile(bytes: Uint8Array): FileText {
   const { encoding, mark } = detectEncoding(bytes);

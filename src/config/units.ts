@@ -1,7 +1,9 @@
 /** A time with its unit, such as `500ms`, `30s`, `5m`, `2h` or `30d`. */
 export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
 
-/** A size with its unit, such as `64KiB` or `1GB`. Each unit is 1024 times the one before it, with or without the `i`. */
+/**
+ * A size with its unit, such as `64KiB` or `1GB`. Each unit is 1024 times the one before it, with or without the `i`.
+ */
 export type Size = `${number}${'B' | `${'K' | 'M' | 'G' | 'T'}${'B' | 'iB'}`}`;
 
 /** The unit of a number that is given without one, or `refused` if a unit is required. */

@@ -54,8 +54,8 @@ export class ChunkedComposer {
   #directives: ReturnType<Composer['streamInfo']>['directives'] | undefined;
 
   /**
-   * `composer` is the composer of the whole file. `onUnsplittable` receives the offset of a very large collection that cannot
-   * be split.
+   * `composer` is the composer of the whole file. `onUnsplittable` receives the offset of a very large collection that
+   * cannot be split.
    */
   constructor(composer: Composer, options: ComposerOptions, onUnsplittable: (offset: number) => void) {
     this.#composer = composer;
@@ -119,8 +119,8 @@ export class ChunkedComposer {
   }
 
   /**
-   * Composes and removes the items of a collection in chunks, and returns the weight of the items that remain. `precedingTokens`
-   * are the tokens before the collection, such as its tag.
+   * Composes and removes the items of a collection in chunks, and returns the weight of the items that remain.
+   * `precedingTokens` are the tokens before the collection, such as its tag.
    */
   *#cutCollection(token: Collection, precedingTokens: readonly CST.SourceToken[], mayCut: boolean): Sliced<number> {
     const isUnsplittable =

@@ -57,7 +57,8 @@ export interface YamlOptions {
 }
 
 /**
- * A document in two forms. For `id: 0123`, `value` has the number that YAML reads, and `asWritten` has the string `'0123'`.
+ * A document in two forms. For `id: 0123`, `value` has the number that YAML reads, and `asWritten` has the string
+ * `'0123'`.
  */
 export interface YamlValues {
   readonly value: unknown;
@@ -248,8 +249,8 @@ export class YamlDocument {
     const files = scalars.filter(({ tag }) => tag === '!file');
     const contents = new Map(files.map((node) => [node, findFile?.(node.source ?? '') ?? node.value]));
     const read = (node: Scalar): unknown => (contents.has(node) ? contents.get(node) : node.value);
-    // The incremental conversion returns `unsupportedTree` for a tree that it cannot handle. The library then converts it in
-    // one step.
+    // The incremental conversion returns `unsupportedTree` for a tree that it cannot handle. The library then converts
+    // it in one step.
     const converted = yield* treeToValue(this.tree, read);
     const value = converted === unsupportedTree ? this.#toValue(files, read) : converted;
     yield;

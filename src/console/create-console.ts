@@ -29,8 +29,8 @@ export interface NodeConsole {
 const stopGraceMs = 2000;
 
 /**
- * Creates the console of a running node: its state for people, programs, probes and Prometheus. Throws `invalid-options`, `insecure-address`, `not-started`
- * or `stopped`.
+ * Creates the console of a running node: its state for people, programs, probes and Prometheus. Throws
+ * `invalid-options`, `insecure-address`, `not-started` or `stopped`.
  */
 export function createConsole(node: ClusterNode, rawOptions: ConsoleOptions = {}): NodeConsole {
   checkRunning(node);

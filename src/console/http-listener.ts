@@ -45,8 +45,8 @@ const securityHeaders: Readonly<Record<string, string>> = {
  * request listener. It converts each request for `ConsoleApp`, and writes the response.
  *
  * A *live response* is a stream of server-sent events, and a *viewer* is a client that has one open. Bytes that a
- * client has not read yet are tracked by a `SendBufferAccount`, which closes the connection if slow clients hold too much
- * memory.
+ * client has not read yet are tracked by a `SendBufferAccount`, which closes the connection if slow clients hold too
+ * much memory.
  */
 export class HttpListener {
   readonly #app: ConsoleApp;
@@ -120,8 +120,8 @@ export class HttpListener {
   }
 
   /**
-   * Counts a body that the client has not read yet in the connection's `SendBufferAccount`. It is passed by reference, so that
-   * the files of the page, which are the same bytes for all clients, count only once.
+   * Counts a body that the client has not read yet in the connection's `SendBufferAccount`. It is passed by reference,
+   * so that the files of the page, which are the same bytes for all clients, count only once.
    */
   #countUnread(response: ServerResponse, body: Uint8Array): void {
     if (response.writableLength === 0) return;

@@ -112,8 +112,8 @@ function planBuiltInCall(call: RelayedCall, input: unknown, request: ConsoleOper
     // and not administration. It is then audited like a frequent call.
     audit: audit && findNamedPermission(operation, caller) ? { ...audit, isFrequent: true } : audit,
     run: (options) => {
-      // `checkAccess` checks the permission. If the operation has no fixed permission, the check reads names from the input,
-      // such as that of a stream, so those fields are validated first.
+      // `checkAccess` checks the permission. If the operation has no fixed permission, the check reads names from the
+      // input, such as that of a stream, so those fields are validated first.
       operation.checkAccess(
         operation.right === undefined ? readPermissionFields(operation, input) : Object(input),
         caller,

@@ -50,7 +50,8 @@ const rejectionPeriodMs = 50;
 
 /**
  * Keeps the rule expressions of one tenant from monopolising the CPU of a node. A tenant is a customer who shares the
- * cluster, and work is measured in abstract steps, which the instrumented evaluator charges with `spend` and `spendForSize`.
+ * cluster, and work is measured in abstract steps, which the instrumented evaluator charges with `spend` and
+ * `spendForSize`.
  *
  * There is a limit per evaluation, and a token bucket (the quota) across evaluations. The first limit alone would not
  * be enough, because a tenant chooses how many rules and expressions an event passes through. Evaluations never
@@ -137,8 +138,8 @@ export class Budget {
   /** Throws `overloaded` if the quota is low, so that the sender of an event retries. */
   checkCapacity(workKind: keyof typeof quotaNeededToStart): void {
     const nowMs = this.#clock.wallMs();
-    // Within `rejectionPeriodMs` of a rejection, reject again without a check. The wall clock may jump back, hence the absolute
-    // value.
+    // Within `rejectionPeriodMs` of a rejection, reject again without a check. The wall clock may jump back, hence the
+    // absolute value.
     if (Math.abs(nowMs - this.#rejectedAtMs[workKind]) >= rejectionPeriodMs) {
       if (!this.isLowFor(workKind)) return;
       this.#rejectedAtMs[workKind] = nowMs;

@@ -69,7 +69,10 @@ export function firstLine(error: unknown): string {
 
 type Operand = number | bigint;
 
-/** Numbers in messages are doubles, literals such as `1` in expressions are integers, and CEL has no operators between the two. */
+/**
+ * Numbers in messages are doubles, literals such as `1` in expressions are integers, and CEL has no operators between
+ * the two.
+ */
 const mixedOperators = {
   '+': (left: Operand, right: Operand) => Number(left) + Number(right),
   '-': (left: Operand, right: Operand) => Number(left) - Number(right),

@@ -32,7 +32,10 @@ const timeZoneCost: FunctionCost = (values) => (values.length > 1 ? 2000 : 0);
 const withCost = (names: string, cost: FunctionCost): [string, FunctionCost][] =>
   names.split(' ').map((name) => [name, cost]);
 
-/** All functions and macros that an expression with a budget can use. A new function needs a row here, or tenants cannot use it. */
+/**
+ * All functions and macros that an expression with a budget can use. A new function needs a row here, or tenants cannot
+ * use it.
+ */
 export const functionCosts: ReadonlyMap<string, FunctionCost> = new Map([
   // The arguments of these are counted as they are evaluated.
   ...withCost('has all exists exists_one map filter bind or orValue', () => 0),

@@ -51,8 +51,8 @@ export function runInCelJs(
  * belong to no tenant. If the steps run out, and the rule's scheduler allows a second attempt, this happens:
  * 1. `meter.toError` stores the callback `finish`, and the function throws.
  * 2. The scheduler runs `finish`, which evaluates the expression again in slices.
- * 3. The scheduler handles the same message again, with the result in `meter.finishedResults`. The function returns that result
- *    without evaluating anything.
+ * 3. The scheduler handles the same message again, with the result in `meter.finishedResults`. The function returns
+ *    that result without evaluating anything.
  */
 export function runCounted(expression: SlicedExpression, run: Run, clock: WallClock, meter: WorkMeter): RuleValue {
   const { text } = expression;

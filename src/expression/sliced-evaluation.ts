@@ -86,7 +86,8 @@ type SavedNode = { readonly outcome: unknown } | { readonly startBytes: number }
  * root. On the way down to the node where it paused, finished operands return their saved outcomes, and loops continue
  * at their current item. No work is therefore done twice.
  *
- * `halt` is also thrown when a limit on steps or memory is exceeded. `#limitError` is then set, and no further slice runs.
+ * `halt` is also thrown when a limit on steps or memory is exceeded. `#limitError` is then set, and no further slice
+ * runs.
  */
 export class SlicedEvaluation implements StepCounter {
   readonly #expression: SlicedExpression;

@@ -10,7 +10,9 @@ import { functionCosts } from './function-costs.js';
 import { type Fields, isFields } from './plain-values.js';
 import { ownTimeMethods } from './zone-functions.js';
 
-/** Returns the steps that a call costs. Counting may stop above `stepsMax`. The receiver of a method is the first value. */
+/**
+ * Returns the steps that a call costs. Counting may stop above `stepsMax`. The receiver of a method is the first value.
+ */
 export type CallCost = (values: readonly unknown[], stepsMax: number) => number;
 /** Returns the steps that a binary operator costs. Counting may stop above `stepsMax`. */
 export type OperatorCost = (left: unknown, right: unknown, stepsMax: number) => number;

@@ -52,8 +52,8 @@ export function byMethod(method: string): Capability<{ readonly service: { reado
 }
 
 /**
- * Matches a member that advertised this capability in its hello. `ifUnlinked` is the result for a member without a link,
- * which includes this node.
+ * Matches a member that advertised this capability in its hello. `ifUnlinked` is the result for a member without a
+ * link, which includes this node.
  */
 export function byHello(
   links: LinkLookup,

@@ -46,7 +46,10 @@ export interface ResourceView {
   /** False for the resources of a tenant that is being removed. */
   exists(id: string): boolean;
   gracePeriodsOf(id: string): readonly GracePeriod[];
-  /** Returns the last rollback that changed the resource. It was committed as `revision`, and went back to `restoredRevision`. */
+  /**
+   * Returns the last rollback that changed the resource. It was committed as `revision`, and went back to
+   * `restoredRevision`.
+   */
   findRollback(
     id: string,
   ): { readonly revision: number; readonly atMs: number; readonly restoredRevision: number } | undefined;
@@ -68,8 +71,8 @@ export class DataOwners {
   readonly isDiskLow: () => boolean;
   readonly #clock: Clock;
   /**
-   * Until `resources` is set, the grace periods are unknown, so all data is retained, but only until this monotonic time.
-   * It is `-Infinity` if the node had stored no resources, because there is then nothing to protect.
+   * Until `resources` is set, the grace periods are unknown, so all data is retained, but only until this monotonic
+   * time. It is `-Infinity` if the node had stored no resources, because there is then nothing to protect.
    */
   readonly #retainAllUntilMs: number;
 

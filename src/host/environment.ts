@@ -82,7 +82,10 @@ export interface NodeEnvironment {
   readonly hasSiblings?: () => boolean;
   /** Calls the listener when this process exits. Only synchronous work is possible then. */
   readonly listenExit?: (listener: () => void) => () => void;
-  /** Finds the address by which others reach this machine. Used when a node listens on every address and has no `advertise`. */
+  /**
+   * Finds the address by which others reach this machine. Used when a node listens on every address and has no
+   * `advertise`.
+   */
   readonly publicHost: (seeds: readonly string[]) => string | Promise<string>;
 }
 

@@ -6,7 +6,10 @@ import { ClusterError } from '../base/errors.js';
 import type { FeatureHost } from './feature.js';
 import type { HostNode } from './host-node.js';
 
-/** The field of `node.parts` that holds the host. The symbol is global, because a process may have loaded this package twice. */
+/**
+ * The field of `node.parts` that holds the host. The symbol is global, because a process may have loaded this package
+ * twice.
+ */
 export const hostKey: unique symbol = Symbol.for('scalebus.host');
 
 /**

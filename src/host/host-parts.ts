@@ -32,7 +32,9 @@ export interface HostParts {
   readonly access: Access;
   /** Persistent storage. `undefined` on a node without `data` and `storage`, and before `start()` has resolved. */
   readonly storage: NodeStorage | undefined;
-  /** The links to other nodes, for the modules of scalebus itself. Throws `not-started` before `start()` has resolved. */
+  /**
+   * The links to other nodes, for the modules of scalebus itself. Throws `not-started` before `start()` has resolved.
+   */
   links(): Links<ReleasableView>;
   /**
    * Registers a module that must stop with the node. `stop` runs after the handlers have ended, or before that with the

@@ -6,7 +6,10 @@ import { noMetrics } from '../io/metrics/no-metrics.js';
 import type { Lag } from './lag.js';
 
 const lagMetrics = {
-  /** `rule`, `bridge`, `history`, `consumer`, `job`. A node has series for its 100 longest queues, and none for an empty one. */
+  /**
+   * `rule`, `bridge`, `history`, `consumer`, `job`. A node has series for its 100 longest queues, and none for an empty
+   * one.
+   */
   waiting: declareGauge<'kind' | 'name'>('scalebus_lag_waiting', 'Events that wait at this node, by kind'),
   oldest: declareGauge<'kind' | 'name'>('scalebus_lag_oldest_seconds', 'Age of the oldest event that waits'),
 };

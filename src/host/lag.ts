@@ -3,7 +3,10 @@ export interface Lag {
   readonly kind: 'rule' | 'bridge' | 'history' | 'consumer' | 'job';
   /** For a consumer: its name, ` of ` and the name of its stream. */
   readonly name: string;
-  /** The events that it has not finished. For a rule these are its backlog, and the outputs whose actions have not ended. For a job they are its waiting runs. */
+  /**
+   * The events that it has not finished. For a rule these are its backlog, and the outputs whose actions have not
+   * ended. For a job they are its waiting runs.
+   */
   readonly waiting: number;
   /** The age of the oldest waiting event; 0 if it cannot be read. */
   readonly oldestMs: number;

@@ -57,7 +57,9 @@ export const healthChecks = [
 /** One of `healthChecks`. */
 export type HealthCheck = (typeof healthChecks)[number];
 
-/** Something that will fail unless a person acts, such as a certificate that expires next week. It changes no exit code. */
+/**
+ * Something that will fail unless a person acts, such as a certificate that expires next week. It changes no exit code.
+ */
 export type Notice = Pick<Concern, 'subject' | 'message' | 'remedy'>;
 
 /** A warning or a notice returned by a health check. */
@@ -97,7 +99,10 @@ export class NodeHealth {
     this.#clock = clock;
   }
 
-  /** Replaces an earlier warning of the same kind and subject. The returned function clears this one, but not one that has replaced it. */
+  /**
+   * Replaces an earlier warning of the same kind and subject. The returned function clears this one, but not one that
+   * has replaced it.
+   */
   raise(warning: Concern & { readonly check?: HealthCheck }): () => void {
     const { kind, subject, check = 'data' } = warning;
     const raisedOfKind = this.#raised[kind];
@@ -124,8 +129,8 @@ export class NodeHealth {
   }
 
   /**
-   * Returns the warnings of `listRaisedWarnings`, plus the first 200 that the checks find now. Tenant warnings are sorted last, so
-   * that they cannot displace the operator's.
+   * Returns the warnings of `listRaisedWarnings`, plus the first 200 that the checks find now. Tenant warnings are
+   * sorted last, so that they cannot displace the operator's.
    */
   listAllWarnings(): readonly RaisedConcern[] {
     const nowMs = this.#clock.wallMs();

@@ -16,7 +16,9 @@ export type VersionSource = Pick<ServiceInstance, 'node' | 'epoch' | 'tags'>;
 /** A service that nodes of every release provide. Its instances carry the tags of their nodes. */
 export const nodeServiceName = 'scalebus.node';
 
-/** The tag with the version of a node. Earlier releases pass on tags that begin with `host.`, and otherwise ignore them. */
+/**
+ * The tag with the version of a node. Earlier releases pass on tags that begin with `host.`, and otherwise ignore them.
+ */
 export const versionTag = 'host.scalebus';
 
 /** The tag of a minimal node without features, which is created with the entry point `scalebus/core`. */

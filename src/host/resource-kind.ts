@@ -25,7 +25,10 @@ export interface ResourceDocument {
   readonly isDraft?: boolean;
   /** The revision of its last change. A draft has none. */
   readonly revision?: number;
-  /** All fields except `kind`, `name`, `nodes` and `needs`. A field with `!file` holds the text of the file, or its bytes if it is binary. */
+  /**
+   * All fields except `kind`, `name`, `nodes` and `needs`. A field with `!file` holds the text of the file, or its
+   * bytes if it is binary.
+   */
   readonly fields: Readonly<Record<string, unknown>>;
   /**
    * Like `fields`, but with each value as it was typed: `0123` stays `'0123'`. A field with `!file` holds the name of
@@ -47,7 +50,10 @@ export interface ResourceDocument {
 
 /** A resource that runs on a node. A call never begins before the previous call has ended. */
 export interface RunningResource {
-  /** Takes a new version. If it throws, the old version SHOULD keep running. Without this method, the resource is stopped and started. */
+  /**
+   * Takes a new version. If it throws, the old version SHOULD keep running. Without this method, the resource is
+   * stopped and started.
+   */
   update?(document: ResourceDocument): void | Promise<void>;
   /** A note for the person who applied the running version. */
   note?(): string | undefined;
@@ -104,8 +110,8 @@ export interface ResourceKind {
   /** @defaultValue 'work' */
   readonly stage?: ResourceStage;
   /**
-   * Throws if the document is wrong, and MUST NOT change anything. It runs before the commit, and on each node before the start. The error is
-   * shown at the first field that its message names.
+   * Throws if the document is wrong, and MUST NOT change anything. It runs before the commit, and on each node before
+   * the start. The error is shown at the first field that its message names.
    */
   check(document: ResourceDocument): void | Promise<void>;
   /** Resources that must exist and start first, such as `role/hall`. */
@@ -142,7 +148,10 @@ export interface ResourceKind {
    * history.
    */
   findLoss?(change: DocumentChange): DataLoss | undefined | Promise<DataLoss | undefined>;
-  /** After an error nothing may stay open: the start is retried. The code `unavailable` means that it waits for something. */
+  /**
+   * After an error nothing may stay open: the start is retried. The code `unavailable` means that it waits for
+   * something.
+   */
   start(document: ResourceDocument): RunningResource | Promise<RunningResource>;
 }
 

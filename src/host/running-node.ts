@@ -2,7 +2,10 @@ import { ClusterError } from '../base/errors.js';
 import { optionError } from '../base/option-checks.js';
 import type { HostNode } from './host-node.js';
 
-/** Throws unless the node runs: `invalid-options` for something that is not a node, otherwise `not-started` or `stopped`. */
+/**
+ * Throws unless the node runs: `invalid-options` for something that is not a node, otherwise `not-started` or
+ * `stopped`.
+ */
 export function checkRunning(node: HostNode): void {
   const value: unknown = node;
   const isNode = typeof value === 'object' && value !== null && 'parts' in value && 'state' in value;

@@ -11,8 +11,8 @@ export interface StartupPart {
 /** The start order of a node. Gateways and brokers begin to listen when all parts are ready. */
 export interface Startup {
   /**
-   * Adds a part, which is ready when the promise resolves. It counts as failed if the promise rejects, and while it is later than `timeoutMs`
-   * (default 60000). A part with the same name is replaced.
+   * Adds a part, which is ready when the promise resolves. It counts as failed if the promise rejects, and while it is
+   * later than `timeoutMs` (default 60000). A part with the same name is replaced.
    */
   add(name: string, ready: Promise<unknown>, timeoutMs?: number): void;
   parts(): readonly StartupPart[];

@@ -1,7 +1,10 @@
 import { ClusterError, withoutCode } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 
-/** Stops a node step by step. A step that fails is logged and remembered, and the next steps still run, so that nothing stays open. */
+/**
+ * Stops a node step by step. A step that fails is logged and remembered, and the next steps still run, so that nothing
+ * stays open.
+ */
 export class StopSteps {
   readonly #logger: Logger;
   readonly #failed: { readonly partName: string; readonly error: ClusterError }[] = [];

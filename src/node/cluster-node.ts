@@ -13,11 +13,14 @@ import type { ClusterConfig } from '../state/resources/node-resources.js';
 import type { CoreNode } from './core-node.js';
 import type { NodeParts } from '../state/placement/feature.js';
 
-/** A node of the cluster in this process. Before `start()` has resolved, only `name`, `state`, `parts`, `startup`, `config`, `resources.define`, `start` and `stop` can be used. */
+/**
+ * A node of the cluster in this process. Before `start()` has resolved, only `name`, `state`, `parts`, `startup`,
+ * `config`, `resources.define`, `start` and `stop` can be used.
+ */
 export interface ClusterNode extends CoreNode {
   /**
-   * Recorded events: streams that the cluster shares, and their consumers. A stream lives on a node with a data directory (option `data`). Throws
-   * `not-started` before `start` has resolved.
+   * Recorded events: streams that the cluster shares, and their consumers. A stream lives on a node with a data
+   * directory (option `data`). Throws `not-started` before `start` has resolved.
    */
   readonly streams: Streams;
   /** Maps, counters, sets and queues that all nodes read and change. They need no registry. */
@@ -26,7 +29,9 @@ export interface ClusterNode extends CoreNode {
   readonly jobs: Jobs;
   /** Bridges to other brokers and to databases. `defineEnd` works before `start()`. */
   readonly bridges: Bridges;
-  /** Keys that all nodes agree on, with locks, elections and a service directory. Some node needs the option `registry`. */
+  /**
+   * Keys that all nodes agree on, with locks, elections and a service directory. Some node needs the option `registry`.
+   */
   readonly registry: Registry;
   /** Documents that change the running cluster. They need a registry. */
   readonly resources: Resources;

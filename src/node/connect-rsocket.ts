@@ -29,7 +29,8 @@ export interface RsocketServerOptions {
   /** The address of the server as `host:port` for TCP without TLS, or as a `ws://` or `wss://` URL. */
   readonly address: string;
   /**
-   * How a call names its method. `composite` is RSocket's standard, which Spring uses. `scalecube` is for ScaleCube services, and
+   * How a call names its method. `composite` is RSocket's standard, which Spring uses. `scalecube` is for ScaleCube
+   * services, and
    * `scalecube-json` for those that encode headers with Jackson. @defaultValue 'composite'
    */
   readonly metadata?: 'composite' | 'scalecube' | 'scalecube-json';
@@ -47,10 +48,10 @@ export interface RsocketServer {
   /** False after the connection is lost. Calls then fail with `unavailable`, and the program must connect again. */
   readonly up: boolean;
   /**
-   * Creates a client for a contract. Whether the server serves the contract shows at the first call. Deadlines and cancellation work as
-   * between nodes. Each header is sent as a metadata entry of its own name. Errors of the server have the code `remote`, or `not-executed` or
-   * `invalid-value` when RSocket says so. Throws `invalid-options` for a route that is too long, and for
-   * channels and one-way methods of ScaleCube.
+   * Creates a client for a contract. Whether the server serves the contract shows at the first call. Deadlines and
+   * cancellation work as between nodes. Each header is sent as a metadata entry of its own name. Errors of the server
+   * have the code `remote`, or `not-executed` or `invalid-value` when RSocket says so. Throws `invalid-options` for a
+   * route that is too long, and for channels and one-way methods of ScaleCube.
    */
   client<Methods extends ContractMethods>(
     contract: ServiceContract<Methods>,

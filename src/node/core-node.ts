@@ -22,8 +22,8 @@ export interface CoreNode extends HostNode {
   /** Changes the metadata that other nodes read of this node, at most 64 KiB. Throws `too-large`. */
   updateMetadata(metadata: Uint8Array): void;
   /**
-   * Opens the ports, joins the cluster and connects to its members. Rejects with `address-in-use`, `name-taken`, `join-failed`, or `stopped` if `stop()`
-   * came first. After an error nothing stays open.
+   * Opens the ports, joins the cluster and connects to its members. Rejects with `address-in-use`, `name-taken`,
+   * `join-failed`, or `stopped` if `stop()` came first. After an error nothing stays open.
    */
   start(): Promise<void>;
   /** All counters in the text format of Prometheus. Empty if the program gave the option `metrics`. */

@@ -31,8 +31,8 @@ const featureOptions = {
 };
 
 /**
- * Creates a node with membership, the bus and calls. Throws `invalid-options`, also for an option of a feature, or `insecure-address`.
- * No port is opened before `start()`.
+ * Creates a node with membership, the bus and calls. Throws `invalid-options`, also for an option of a feature, or
+ * `insecure-address`. No port is opened before `start()`.
  */
 export function createCoreNode(options: CoreNodeOptions = {}): CoreNode {
   const validated = read(coreFields, withoutFeatures(options), { ownerName: 'createNode' });

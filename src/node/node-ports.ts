@@ -24,7 +24,10 @@ export interface NodePortsOptions {
  */
 const anyPortTriesMax = 8;
 
-/** Opens UDP and TCP on the first port that is free for both. Rejects with `address-in-use` and the ports; then nothing stays open. */
+/**
+ * Opens UDP and TCP on the first port that is free for both. Rejects with `address-in-use` and the ports; then nothing
+ * stays open.
+ */
 export async function openNodePorts(
   transports: { readonly datagrams: Datagrams; readonly connections: Connections },
   options: NodePortsOptions,

@@ -15,8 +15,8 @@ export interface SequentialModel<Call> {
 }
 
 /**
- * Searches for an order of the calls that respects real time and the model (Wing and Gong, 1993, with the cache of Lowe, 2017). Give it the
- * calls of one key at a time. `unknown`: the search ended after `statesMax` states.
+ * Searches for an order of the calls that respects real time and the model (Wing and Gong, 1993, with the cache of
+ * Lowe, 2017). Give it the calls of one key at a time. `unknown`: the search ended after `statesMax` states.
  */
 export function checkLinearizable<Call>(
   model: SequentialModel<Call>,

@@ -120,7 +120,10 @@ export class SimCluster {
     return node;
   }
 
-  /** Starts the nodes of all machines that have none, and waits until they know each other. Returns all nodes, in the order of their names. */
+  /**
+   * Starts the nodes of all machines that have none, and waits until they know each other. Returns all nodes, in the
+   * order of their names.
+   */
   async startAll(options: NodeOptions = {}): Promise<readonly ClusterNode[]> {
     for (const name of this.#names) {
       if (!this.#nodes.has(name)) await this.settle(this.start(name, options));
@@ -157,7 +160,9 @@ export class SimCluster {
     return this.network.machine(name).disk;
   }
 
-  /** Lets simulated time pass until the promise settles. Throws `deadline-exceeded` if that takes longer than `maxMs`. */
+  /**
+   * Lets simulated time pass until the promise settles. Throws `deadline-exceeded` if that takes longer than `maxMs`.
+   */
   async settle<T>(promise: Promise<T>, maxMs: number = defaultTimeoutMs): Promise<T> {
     let settled = false;
     const markSettled = (): void => {
@@ -168,7 +173,9 @@ export class SimCluster {
     return promise;
   }
 
-  /** Lets simulated time pass until the condition is true. Throws `deadline-exceeded` if that takes longer than `maxMs`. */
+  /**
+   * Lets simulated time pass until the condition is true. Throws `deadline-exceeded` if that takes longer than `maxMs`.
+   */
   async until(condition: () => boolean, maxMs: number = defaultTimeoutMs): Promise<void> {
     if (await this.simulator.runUntil(condition, maxMs)) return;
     throw new ClusterError(

@@ -164,7 +164,9 @@ export class SimHost {
     this.#simulator.setTimer(toMonotonicMs(until), () => this.#releaseBlocked());
   }
 
-  /** Sets the wall clock, like an NTP client or a board that lost power: it is then `offsetMs` ahead of simulated time. */
+  /**
+   * Sets the wall clock, like an NTP client or a board that lost power: it is then `offsetMs` ahead of simulated time.
+   */
   setWallClock(offsetMs: number): void {
     this.#wallClockOffsetMs = offsetMs;
   }

@@ -1,7 +1,7 @@
 /**
- * The inputs of `SchemaForm` for values without nested fields. Each takes a `FormField`, which holds one value of the form
- * with its schema, its label and a `change` callback. `change([], value)` replaces that value, and `undefined` removes
- * it.
+ * The inputs of `SchemaForm` for values without nested fields. Each takes a `FormField`, which holds one value of the
+ * form with its schema, its label and a `change` callback. `change([], value)` replaces that value, and `undefined`
+ * removes it.
  */
 import type { ComponentChildren, VNode } from 'preact';
 import { useContext, useId, useState } from 'preact/hooks';

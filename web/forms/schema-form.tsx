@@ -35,11 +35,11 @@ interface SchemaFormProps extends FormTools {
  * A form that is generated from a JSON Schema. It is fully controlled and stores no copy of the value, so a text editor
  * beside it can change the same value.
  *
- * `Input` selects a component for the kind of each schema: `AnyOfInput` for `anyOf`, `GroupInput` for an object with known
- * fields, `MapInput` for a map, `List` for an array, and the plain inputs for scalars. The containers call `Input`
- * recursively. Each component receives a `FormField`, which is one value with its schema, its label and a `change` callback.
- * It reports edits with a path relative to its own value, where `[]` means the whole value, so that `onChange` receives
- * a narrow change wherever possible.
+ * `Input` selects a component for the kind of each schema: `AnyOfInput` for `anyOf`, `GroupInput` for an object with
+ * known fields, `MapInput` for a map, `List` for an array, and the plain inputs for scalars. The containers call
+ * `Input` recursively. Each component receives a `FormField`, which is one value with its schema, its label and a
+ * `change` callback. It reports edits with a path relative to its own value, where `[]` means the whole value, so that
+ * `onChange` receives a narrow change wherever possible.
  */
 export function SchemaForm({ schema: jsonSchema, value, onChange, label, ...tools }: SchemaFormProps): VNode {
   const schema = toFormSchema(jsonSchema);

@@ -65,8 +65,8 @@ export function valueAt(value: unknown, path: Path): unknown {
 
 /**
  * Sets a value, creating the maps and lists on its path. `undefined` removes the value, and the index after the last
- * item appends. A new key goes before the first key of its map that is in `insertBeforeKeys`, or else at the end. Throws if the
- * text is invalid, or if an alias would lose its anchor.
+ * item appends. A new key goes before the first key of its map that is in `insertBeforeKeys`, or else at the end.
+ * Throws if the text is invalid, or if an alias would lose its anchor.
  */
 export function setInYaml(text: string, path: Path, value: unknown, insertBeforeKeys: readonly string[] = []): string {
   return edit(text, (source) => set(source, path, value, insertBeforeKeys));
@@ -311,8 +311,8 @@ function extendSpanToComments(text: string, { start, end }: Span): Span {
 }
 
 /**
- * Serializes a value. With `isFlowContent`, returns flow style without the outer brackets. A string always takes one line,
- * because a block scalar would swallow the comments after it.
+ * Serializes a value. With `isFlowContent`, returns flow style without the outer brackets. A string always takes one
+ * line, because a block scalar would swallow the comments after it.
  */
 function serialize(value: unknown, isFlowContent: boolean): string {
   const document = new Document(value, { flow: isFlowContent, aliasDuplicateObjects: false });

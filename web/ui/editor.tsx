@@ -33,9 +33,9 @@ const drafts = new Map<string, { readonly text: string; readonly baseText: strin
  * Holds the unsaved text of an editor. A draft survives navigation and a new login, and the browser warns before it is
  * lost. Drafts may contain a password, so they are kept only in memory, and separately for each user.
  *
- * The editor shows `initialText` while there is no draft, and `setText(undefined)` discards the draft. `clusterText` is the
- * document's current text in the cluster. The third result is what that text was at the first edit, so that the caller
- * can detect a concurrent change.
+ * The editor shows `initialText` while there is no draft, and `setText(undefined)` discards the draft. `clusterText` is
+ * the document's current text in the cluster. The third result is what that text was at the first edit, so that the
+ * caller can detect a concurrent change.
  */
 export function useDraft(
   user: string,

@@ -96,8 +96,8 @@ function MembershipMatrix({ cluster: { nodes, by: consoleNode } }: { cluster: Cl
   const toColumn = (name: string): Column<SampledNode> => [
     name,
     ({ differences }) => {
-      // `differences` lists the members about which this row's node disagrees with `consoleNode`. It is undefined if the node
-      // did not respond.
+      // `differences` lists the members about which this row's node disagrees with `consoleNode`. It is undefined if
+      // the node did not respond.
       const difference = differences?.find((one) => one.name === name);
       return difference === undefined ? (
         differences && <Badge of={localStatuses.get(name) ?? 'missing'} />

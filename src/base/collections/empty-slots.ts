@@ -1,4 +1,7 @@
-/** An array of this length whose slots hold `undefined`. `Array.from` looks up each index in its source, which is much slower. */
+/**
+ * An array of this length whose slots hold `undefined`. `Array.from` looks up each index in its source, which is much
+ * slower.
+ */
 export function emptySlots<T>(length: number): (T | undefined)[] {
   const slots: (T | undefined)[] = [];
   slots.length = length;

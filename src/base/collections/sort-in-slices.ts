@@ -5,8 +5,8 @@ const directSortLengthMax = 512;
 
 /**
  * A stable merge sort like `toSorted`, written as a generator so that sorting a long list does not block the event
- * loop. `isSliceFull(steps)` charges that much work to the current time slice and returns true when the slice is used up, on
- * which the sort yields. One comparison counts as a quarter of a step.
+ * loop. `isSliceFull(steps)` charges that much work to the current time slice and returns true when the slice is used
+ * up, on which the sort yields. One comparison counts as a quarter of a step.
  */
 export function* sortInSlices<Item extends object>(
   items: readonly Item[],

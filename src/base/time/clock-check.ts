@@ -73,7 +73,8 @@ interface Vote {
  * `cautious-time.ts` query it.
  *
  * Clocks are compared by their *base*: wall time minus local monotonic time, which is constant until that clock jumps.
- * There are three: the system clock's (`#systemBaseMs`), the trusted one (`#trustedBaseMs`), and the median of all machines.
+ * There are three: the system clock's (`#systemBaseMs`), the trusted one (`#trustedBaseMs`), and the median of all
+ * machines.
  *
  * Normally the first two are equal. After a jump, the trusted base keeps its old value while the new one is on
  * probation (`#probation`). The new base is trusted after an hour, or after a day if half of the clocks disagree.

@@ -3,8 +3,9 @@ import { after, type CancelTimer, type Clock, type MonotonicMs, setSharedTimer }
 import { emptySlots } from '../collections/empty-slots.js';
 
 /**
- * An object with a deadline, such as a call. The four fields belong to the wheel: they start as `undefined`, `undefined`, -1 and 0, and the
- * object itself never changes them. An object can be in one wheel only, with one deadline.
+ * An object with a deadline, such as a call. The four fields belong to the wheel: they start as `undefined`,
+ * `undefined`, -1 and 0, and the object itself never changes them. An object can be in one wheel only, with one
+ * deadline.
  */
 export interface WheelEntry {
   /** Called when the deadline has passed. The entry is no longer in the wheel and may be set again. MUST NOT throw. */
@@ -225,7 +226,10 @@ export class TimerWheel {
     return after(this.#originMs, tick * this.#tickMs);
   }
 
-  /** Moves the entries of the slots that begin at this tick to lower levels, the highest level first, which keeps their order. */
+  /**
+   * Moves the entries of the slots that begin at this tick to lower levels, the highest level first, which keeps their
+   * order.
+   */
   #cascade(): void {
     for (let level = spans.length - 1; level > 0; level -= 1) {
       const span = spans[level] ?? 1;
@@ -250,7 +254,9 @@ export class TimerWheel {
     }
   }
 
-  /** The first tick of the next slot that is not empty. All slots of a lower level come before those of a higher one. */
+  /**
+   * The first tick of the next slot that is not empty. All slots of a lower level come before those of a higher one.
+   */
   #nextTick(): number {
     for (let level = 0; level < spans.length; level += 1) {
       if (this.#levelSizes[level] === 0) continue;

@@ -15,8 +15,8 @@ export function nextTurn(clock: Clock): Promise<void> {
 }
 
 /**
- * Settles like `work`, or rejects after the timeout, without cancelling the work. `timeoutError` is a function that creates the
- * timeout error, or the start of the message of a `deadline-exceeded` error.
+ * Settles like `work`, or rejects after the timeout, without cancelling the work. `timeoutError` is a function that
+ * creates the timeout error, or the start of the message of a `deadline-exceeded` error.
  */
 export function within<Value>(
   clock: Clock,

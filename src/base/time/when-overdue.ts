@@ -1,9 +1,9 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../clock.js';
 
 /**
- * Calls `onOverdue` once when the response of a peer is overdue at `at`, unless the timer is cancelled first. Bytes that
- * have already arrived are read before that. If this process was blocked, responses may still be unread, so the peer
- * gets as much extra time as the timer was late.
+ * Calls `onOverdue` once when the response of a peer is overdue at `at`, unless the timer is cancelled first. Bytes
+ * that have already arrived are read before that. If this process was blocked, responses may still be unread, so the
+ * peer gets as much extra time as the timer was late.
  */
 export function whenOverdue(clock: Clock, at: MonotonicMs, onOverdue: () => void): CancelTimer {
   let isCancelled = false;

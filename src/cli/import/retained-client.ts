@@ -145,7 +145,8 @@ export class RetainedClient {
   }
 
   /**
-   * Waits until `condition` returns true or the connection fails. The client's state machine enforces the response timeout.
+   * Waits until `condition` returns true or the connection fails. The client's state machine enforces the response
+   * timeout.
    */
   async #waitUntil(condition: () => boolean, checkMs = responseTimeoutMs): Promise<void> {
     this.#client.flush();

@@ -11,7 +11,10 @@ export function isDevChild(): boolean {
   return process.env[devChildVariable] !== undefined && process.send !== undefined && !isSupervised();
 }
 
-/** Calls `stop` when `scalebus dev` closes its channel to this process. The system also closes it when that command is killed. */
+/**
+ * Calls `stop` when `scalebus dev` closes its channel to this process. The system also closes it when that command is
+ * killed.
+ */
 export function onDevDisconnect(stop: () => void): void {
   if (process.connected) process.once('disconnect', stop);
   else stop();

@@ -15,8 +15,8 @@ const readyMaxMs = 20_000;
  * Applies the resource files of the project for `scalebus dev`, as one commit. It then waits for the nodes, prints
  * their problems, and lists the resources that are running but are in no file.
  *
- * `codeKey` is the secret that resources with code need. `waitWhileStarting` waits briefly and resolves with true while the
- * nodes are still starting, and otherwise resolves with false.
+ * `codeKey` is the secret that resources with code need. `waitWhileStarting` waits briefly and resolves with true while
+ * the nodes are still starting, and otherwise resolves with false.
  */
 export async function applyResources(
   { call, terminal }: GuestCommandRuntime,
@@ -49,7 +49,8 @@ export function mayComeFromProject({ id, text }: Pick<ResourceInfo, 'id' | 'text
 
 /**
  * Returns lines about the nodes that have problems. While all nodes are ready and something is merely waiting, it polls
- * again. `waitWhileStarting` waits between two polls, and resolves with false once the nodes have had enough time to start.
+ * again. `waitWhileStarting` waits between two polls, and resolves with false once the nodes have had enough time to
+ * start.
  */
 export async function findProblems(
   fetchStatus: () => Promise<readonly NodeReport[]>,

@@ -39,8 +39,8 @@ export function readNodePlan(file: string, env: Variables): NodePlan {
 }
 
 /**
- * Throws `address-in-use`, listing all ports that are taken or configured twice. The ports in `portsOfRunningNode`, which the node
- * itself holds, are not probed.
+ * Throws `address-in-use`, listing all ports that are taken or configured twice. The ports in `portsOfRunningNode`,
+ * which the node itself holds, are not probed.
  */
 export async function checkPorts(
   plans: readonly NodePlan[],

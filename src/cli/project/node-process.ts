@@ -105,7 +105,10 @@ export class NodeProcess {
   }
 }
 
-/** Checks a config file and loads its modules in a new process, because a process loads each module only once. Throws `invalid-options`. */
+/**
+ * Checks a config file and loads its modules in a new process, because a process loads each module only once. Throws
+ * `invalid-options`.
+ */
 export async function checkInChildProcess({ file, config }: NodePlan, terminal: Terminal): Promise<void> {
   const child = startCommand(
     ['check', file, '--as', 'config', ...config.load.flatMap((one) => ['--load', one])],

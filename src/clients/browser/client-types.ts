@@ -49,7 +49,10 @@ export interface BrowserCallOptions {
 
 /** A subscription. It continues after a reconnect. */
 export interface BrowserSubscription {
-  /** Resolves when the nodes know it. Rejects with `unauthorized` or `invalid-topic`, and with `cancelled` if it was stopped before. */
+  /**
+   * Resolves when the nodes know it. Rejects with `unauthorized` or `invalid-topic`, and with `cancelled` if it was
+   * stopped before.
+   */
   ready(): Promise<void>;
   stop(): void;
 }
@@ -68,7 +71,10 @@ export type BrowserService<Methods extends ContractMethods> = {
 
 type EventOptions = Pick<PublishOptions, 'headers' | 'key'>;
 
-/** A connection to a node. Nothing is sent twice or late: without a connection, everything but `subscribe` rejects with `unavailable`. */
+/**
+ * A connection to a node. Nothing is sent twice or late: without a connection, everything but `subscribe` rejects with
+ * `unavailable`.
+ */
 export interface BrowserClient {
   readonly state: BrowserState;
   /** Subscribes to topics. `onGap` reports missed events, with their number if it is known. */

@@ -86,7 +86,10 @@ export interface WorkOptions {
 export interface ClusterClient {
   /** Resolves with `false` if the job already has a run with this id. */
   startJob(job: string, run: JobStart): Promise<boolean>;
-  /** Starts any number of runs, in as many requests as they need. After an error, some may be stored: repeat the call with the same ids. */
+  /**
+   * Starts any number of runs, in as many requests as they need. After an error, some may be stored: repeat the call
+   * with the same ids.
+   */
   startJobs(job: string, runs: readonly JobStart[]): Promise<readonly boolean[]>;
   /** Rejects with `not-found` for an unknown id. */
   jobInfo(job: string, id: string): Promise<JobInfo>;

@@ -41,9 +41,9 @@ const pauseMs = 10;
  * charges only to choose which owners to act against.
  *
  * It takes at most one step per full garbage collection, because only a collection shows what the previous step has
- * freed. The thresholds `fullShare`, `urgentShare` and `lastResortShare` are increasing fractions of the heap limit. Above
- * `fullShare`, the steps escalate: refuse the largest owners, then close a quarter of their connections, then half of
- * the rest at each further step. From `urgentShare`, the first step already closes connections. See
+ * freed. The thresholds `fullShare`, `urgentShare` and `lastResortShare` are increasing fractions of the heap limit.
+ * Above `fullShare`, the steps escalate: refuse the largest owners, then close a quarter of their connections, then
+ * half of the rest at each further step. From `urgentShare`, the first step already closes connections. See
  * docs/decisions/0052-quotas.md.
  */
 export class HeapBackstop {

@@ -30,8 +30,8 @@ export type RetainedItems = 'last' | 'all';
  * cannot fill the heap of the node. The estimated size of the items is *charged* to the reader's login, which means
  * that it counts against that login's memory budget.
  *
- * `Usage.holdItems` creates one per stream. The caller calls `add` when an item arrives and `markProcessed` when the reader
- * has processed it, pauses a local source while `isFull`, and calls `close` at the end.
+ * `Usage.holdItems` creates one per stream. The caller calls `add` when an item arrives and `markProcessed` when the
+ * reader has processed it, pauses a local source while `isFull`, and calls `close` at the end.
  */
 export class HeldItems {
   readonly #capacity: ItemCapacity;

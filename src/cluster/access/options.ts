@@ -87,7 +87,10 @@ export const accountFields = fields({
   ...roleFields.shape,
   /** A string of at least 16 characters, or 32 bytes. An edge needs it. */
   key: keyField,
-  /** The password for the console and MQTT, instead of the key or in addition to it: at least 8 characters, or an scrypt hash. */
+  /**
+   * The password for the console and MQTT, instead of the key or in addition to it: at least 8 characters, or an scrypt
+   * hash.
+   */
   password: secret({ min: passwordLengthMin }),
   /** Names of roles. */
   roles: having(names, { expected: "an array of strings, such as ['hall']" }),

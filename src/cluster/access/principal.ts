@@ -62,7 +62,8 @@ export type Permission = { [A in Action]: Subjects[A] extends string ? A : never
  * `allows` makes the decision, in these steps:
  * 1. The principal must not be revoked, and must have a grant for the action.
  * 2. For a tenant, `tenantRestrictions` translates the subject to the tenant's own names, or rejects it.
- * 3. `scopeRestrictions` rejects reserved system names and anything outside the scope, which no permission can override.
+ * 3. `scopeRestrictions` rejects reserved system names and anything outside the scope, which no permission can
+ *    override.
  * 4. The grant decides about the resulting subject.
  *
  * The grants of a principal never change. When an account changes, its principal is revoked permanently, and the caller

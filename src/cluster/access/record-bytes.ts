@@ -109,7 +109,8 @@ export class RecordBytes {
 function effectiveFillLevel({ bytes, bytesMax }: RecordCapacity, recordBytes: number): number {
   const [fillLevel, recordShare] = [bytes / bytesMax, recordBytes / bytesMax];
   if (recordShare < recordShareThresholds.some) return 0;
-  // `lastResortShare` is the last threshold before the process runs out of memory. From there on the cap does not apply.
+  // `lastResortShare` is the last threshold before the process runs out of memory. From there on the cap does not
+  // apply.
   return recordShare < recordShareThresholds.main && fillLevel < lastResortShare
     ? Math.min(fillLevel, fillLimits.asked)
     : fillLevel;

@@ -171,7 +171,9 @@ export function addUserHeader(
 /** The header with the account that is charged for a retained message. Only nodes can set it. */
 export const retainerHeader = 'mqtt-retainer';
 
-/** Adds the account to the headers of an event that a broker would retain, if a quota limits what the account retains. */
+/**
+ * Adds the account to the headers of an event that a broker would retain, if a quota limits what the account retains.
+ */
 export function addRetainerHeader(
   headers: Readonly<Record<string, string>>,
   { name, quotas }: Pick<Payer, 'quotas'> & { readonly name: string },

@@ -11,11 +11,17 @@ import { Listeners } from '../../base/listeners.js';
 import { filtersOverlap, matchesFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { jsonTopicOwners } from './device-topics.js';
 
-/** Says which device some MQTT topics belong to. The permissions of a device with a password, and the `devices` permission of an account, follow from it. */
+/**
+ * Says which device some MQTT topics belong to. The permissions of a device with a password, and the `devices`
+ * permission of an account, follow from it.
+ */
 export interface TopicOwner {
   /** `{name}` is one level, `{name...}` one or more; `+` and `#` are as in MQTT. */
   readonly topic: string;
-  /** `product/id` with names from the topic, as in `meter/{device}`. `meter/*` or `*` if the topic does not say which device it is. */
+  /**
+   * `product/id` with names from the topic, as in `meter/{device}`. `meter/*` or `*` if the topic does not say which
+   * device it is.
+   */
   readonly device: string;
   /** The devices that may publish there, in the same form. @defaultValue the device, if the topic names one */
   readonly senders?: readonly string[] | undefined;

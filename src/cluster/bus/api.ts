@@ -21,9 +21,9 @@ export interface BusApi {
   readonly forwarding?: BusForwarding;
   /**
    * Publishes on a plain topic, synchronously. `value` may be a function: it is called at most once, and only if
-   * somebody subscribed. Throws `invalid-topic`, and `invalid-options` or `too-large` for options that no receiver would
-   * accept. A value that cannot be sent (such as a promise, or above 60 MiB) still reaches this node's subscriptions; other
-   * nodes that subscribed count as `dropped`, and `onFault` reports the reason.
+   * somebody subscribed. Throws `invalid-topic`, and `invalid-options` or `too-large` for options that no receiver
+   * would accept. A value that cannot be sent (such as a promise, or above 60 MiB) still reaches this node's
+   * subscriptions; other nodes that subscribed count as `dropped`, and `onFault` reports the reason.
    */
   publish(topic: string, value: unknown, options?: PublishOptions): Receipt;
   /** Publishes to every subscription that at least one topic of the pattern would reach. */
@@ -167,7 +167,9 @@ export type CurrentGroupStrategy = (typeof groupStrategies)[number];
 /** Old names of strategies, which programs may still use. */
 export const deprecatedGroupStrategies = { hashed: 'by-key', 'least-in-flight': 'least-pending' } as const;
 
-/** Which member of a group gets an event. `hashed` and `least-in-flight` are old names of `by-key` and `least-pending`. */
+/**
+ * Which member of a group gets an event. `hashed` and `least-in-flight` are old names of `by-key` and `least-pending`.
+ */
 export type GroupStrategy = CurrentGroupStrategy | keyof typeof deprecatedGroupStrategies;
 
 /**

@@ -2,8 +2,9 @@
  * A countdown latch for the handlers of one event. The bus uses it to wait for the handlers of one priority before the
  * next priority starts, and for all handlers before it confirms the event as `handled`.
  *
- * A *hold* is one unit of unfinished work: `hold` adds one, and `settle`, `failAsInvalid` or `failAsDropped` ends one. The barrier
- * *opens* when none is left. A new barrier has one hold, which its creator settles after it has added all others.
+ * A *hold* is one unit of unfinished work: `hold` adds one, and `settle`, `failAsInvalid` or `failAsDropped` ends one.
+ * The barrier *opens* when none is left. A new barrier has one hold, which its creator settles after it has added all
+ * others.
  */
 export class Barrier {
   /** Number of holds that are not settled yet. The barrier is open at zero. */

@@ -37,8 +37,8 @@ const localBusFields = fields({
 export interface LocalBusOptions extends Given<typeof localBusFields> {}
 
 /**
- * Creates an event bus for this process alone, without a node. It opens no port and needs no start, and it behaves like the bus of a node.
- * `stop` ends every subscription. Throws `invalid-options`.
+ * Creates an event bus for this process alone, without a node. It opens no port and needs no start, and it behaves like
+ * the bus of a node. `stop` ends every subscription. Throws `invalid-options`.
  */
 export function createLocalBus(input: LocalBusOptions = {}): EventBus & { stop(): void } {
   const options = read(localBusFields, input, { ownerName: 'createLocalBus' });

@@ -60,8 +60,9 @@ type Consumed<Consumer, Names extends string, Value> = Consumer extends AsyncIte
   : never;
 
 /**
- * A kind of event. `bus` is the bus of a node; `publish` and `subscribe` also take the client of `scalebus/browser`. A sender checks the value, fails with
- * `invalid-value`, and sends it as it is. A receiver checks it again and gets what the schema returns.
+ * A kind of event. `bus` is the bus of a node; `publish` and `subscribe` also take the client of `scalebus/browser`. A
+ * sender checks the value, fails with `invalid-value`, and sends it as it is. A receiver checks it again and gets what
+ * the schema returns.
  */
 export interface EventDefinition<Names extends string, In, Out> extends EventDescription {
   publish<Options, Result>(
@@ -94,7 +95,9 @@ export interface EventDefinition<Names extends string, In, Out> extends EventDes
     value: In,
     options?: Omit<NoInfer<Options>, 'topic'>,
   ): Promise<Result>;
-  /** Reads the events of this kind from a stream. A value that the schema refuses is a gap with the reason `invalid`. */
+  /**
+   * Reads the events of this kind from a stream. A value that the schema refuses is a gap with the reason `invalid`.
+   */
   read<Options, Event>(
     stream: { read(options?: Options): AsyncIterable<Event> },
     options?: Omit<NoInfer<Options>, 'topics' | 'onGap'> & Where<Names> & OnGap<NoInfer<Options>>,

@@ -9,7 +9,8 @@ import { bypassHeader } from './bypass-mark.js';
 export const eventOptionNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs', 'exceptGroups'];
 
 /**
- * Validates the options in `eventOptionNames`. Throws `invalid-options`, or `too-large` beyond a limit of `base/limits.ts`.
+ * Validates the options in `eventOptionNames`. Throws `invalid-options`, or `too-large` beyond a limit of
+ * `base/limits.ts`.
  */
 export function checkEventOptions({ key, headers, ttlMs, exceptGroups }: PublishOptions): void {
   if (exceptGroups !== undefined && !Array.isArray(exceptGroups)) {

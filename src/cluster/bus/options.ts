@@ -35,7 +35,10 @@ export const clusterBusFields = fields({
    * Further events are dropped, and both publisher and subscriber are notified.
    */
   windowEventsMax: count({ defaultValue: 16_384, min: 64, max: 1_048_576 }),
-  /** Maximum size of the unacknowledged events per peer. A larger value survives longer interruptions and needs more memory for each peer. */
+  /**
+   * Maximum size of the unacknowledged events per peer. A larger value survives longer interruptions and needs more
+   * memory for each peer.
+   */
   windowBytesMax: size({ defaultValue: '8MiB', min: '64KiB', max: '1GiB' }),
   /**
    * Maximum number of pending events for each subscription with `overflow: 'block'` on a peer. Beyond it, `publish`

@@ -101,8 +101,8 @@ export async function publishFrom(
 }
 
 /**
- * Reads a source that can be paused, and publishes each value with `publishValue`. Resolves with the number of dropped values,
- * which is always 0.
+ * Reads a source that can be paused, and publishes each value with `publishValue`. Resolves with the number of dropped
+ * values, which is always 0.
  */
 async function publishPulled(
   target: PublishFromTarget,
@@ -147,7 +147,10 @@ function readWithBackpressure(
   });
 }
 
-/** Subscribes to an Observable, and publishes each value with `publishValue`. Resolves with the number of dropped values. */
+/**
+ * Subscribes to an Observable, and publishes each value with `publishValue`. Resolves with the number of dropped
+ * values.
+ */
 async function publishPushed(
   target: PublishFromTarget,
   source: Observable<unknown>,

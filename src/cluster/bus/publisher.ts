@@ -63,7 +63,8 @@ export interface PublisherDeps {
  *   it.
  * - The publisher chooses the node for each group. That node chooses the member, except that the publisher also chooses
  *   among lossless members, which have their own lanes.
- * - A group chooses again only for a confirmed event whose copy was certainly not handled, or through `redeliverToGroup`.
+ * - A group chooses again only for a confirmed event whose copy was certainly not handled, or through
+ *   `redeliverToGroup`.
  */
 export class Publisher {
   readonly #deps: PublisherDeps;

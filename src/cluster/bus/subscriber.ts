@@ -177,10 +177,10 @@ export class Subscriber implements SubscriptionStats {
    * Accepts an event, or returns false if it is dropped or the subscription has stopped. A publisher can mark an event
    * to skip this subscription, because it delivers the event by other means. That counts as accepted.
    *
-   * A `Barrier` is a countdown latch: `hold` adds a count, and `settle`, `failAsInvalid` or `failAsDropped` releases one. The handler
-   * starts only after `previousPriority` has opened, which is when the subscriptions with an earlier priority have handled the
-   * event. The publisher or the next priority waits on `done`: an accepted event adds one count to it and releases that
-   * exactly once, whatever happens to the event.
+   * A `Barrier` is a countdown latch: `hold` adds a count, and `settle`, `failAsInvalid` or `failAsDropped` releases
+   * one. The handler starts only after `previousPriority` has opened, which is when the subscriptions with an earlier
+   * priority have handled the event. The publisher or the next priority waits on `done`: an accepted event adds one
+   * count to it and releases that exactly once, whatever happens to the event.
    */
   offer(event: SharedEvent, previousPriority?: Barrier, done?: Barrier): boolean {
     if (this.#stopped) return false;
@@ -271,9 +271,9 @@ export class Subscriber implements SubscriptionStats {
     const { state } = this;
     state.running += 1;
     // A handler may return the same promise for many events. For example, a stream stores a batch of events with one
-    // write, and returns the promise of that write for each. The first event waits in `#awaitResult`, and all further ones
-    // share one callback. This needs a native promise. `#awaitResult` wraps any other in `Promise.resolve`, which delays its
-    // callback, so the first event would finish after the others.
+    // write, and returns the promise of that write for each. The first event waits in `#awaitResult`, and all further
+    // ones share one callback. This needs a native promise. `#awaitResult` wraps any other in `Promise.resolve`, which
+    // delays its callback, so the first event would finish after the others.
     if (result === state.lastResult && isNativePromise(result)) {
       const sharedResult = (state.sharedResult ??= this.#awaitShared(result));
       sharedResult.topics.push(event.topic);
@@ -394,8 +394,8 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /**
-   * Queues an event, and applies the overflow policy. `hasReservedSpace` means that queue space was reserved for the event
-   * before another node sent it.
+   * Queues an event, and applies the overflow policy. `hasReservedSpace` means that queue space was reserved for the
+   * event before another node sent it.
    */
   #enqueue(queued: QueuedEvent, hasReservedSpace: boolean): boolean {
     const { overflow, queueMax } = this.options;

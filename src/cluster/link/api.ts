@@ -9,8 +9,8 @@ import type { PayloadView } from '../../base/payload-view.js';
 type Bivariant<Callback> = Callback & Record<never, never>;
 
 /**
- * The links of this node: one connection to each peer, over which all data between nodes travels. A link carries RSocket streams. Users
- * of this interface never see frames or sockets. `View` is the type of received payloads.
+ * The links of this node: one connection to each peer, over which all data between nodes travels. A link carries
+ * RSocket streams. Users of this interface never see frames or sockets. `View` is the type of received payloads.
  */
 export interface Links<View = PayloadView> {
   readonly self: NodeId;
@@ -18,7 +18,10 @@ export interface Links<View = PayloadView> {
   links(): readonly Link<View>[];
   /** The link to the peer of this name that is up now. */
   findLink(name: string): Link<View> | undefined;
-  /** Reports links that come up and go down. `up` and `down` alternate for one peer. The listener is never called inside this call. */
+  /**
+   * Reports links that come up and go down. `up` and `down` alternate for one peer. The listener is never called inside
+   * this call.
+   */
   listen(listener: (event: LinkEvent<View>) => void): Unlisten;
   /** Accepts the streams of one kind that peers open. Each kind has one acceptor; a second one throws. */
   serve(kind: StreamKind, accept: Bivariant<StreamAcceptor<View>>): Unlisten;
@@ -113,8 +116,9 @@ export interface Link<View = PayloadView> {
    */
   readonly payloadMaxBytes: number;
   /**
-   * Opens a stream. Returns `'down'` or `'full'` (the limit of streams) when nothing was sent; then the peer has certainly not run it.
-   * The caller MUST NOT change payload bytes after this call, nor after `next`: long payloads are sent without a copy.
+   * Opens a stream. Returns `'down'` or `'full'` (the limit of streams) when nothing was sent; then the peer has
+   * certainly not run it. The caller MUST NOT change payload bytes after this call, nor after `next`: long payloads are
+   * sent without a copy.
    */
   open(request: StreamRequest, sink: StreamSink<View>): Stream<View> | 'down' | 'full';
   /** Ends the link, for example after the peer has violated the protocol. */
@@ -144,7 +148,9 @@ export interface Stream<View = PayloadView> {
   readonly isRequestCopied?: boolean;
   /** Sends one item; only with `credit` above 0 (a `response` has credit 1). */
   next(metadata: Uint8Array, data: Uint8Array): void;
-  /** Optional. Like `next` without metadata, but keeps no reference to `data`, so that the caller can reuse its buffer. */
+  /**
+   * Optional. Like `next` without metadata, but keeps no reference to `data`, so that the caller can reuse its buffer.
+   */
   nextLent?(data: Uint8Array): void;
   /** Optional. Sends `head` and `rest` as one item without metadata, and copies neither. They MUST NOT change later. */
   nextJoined?(head: Uint8Array, rest: Uint8Array): void;
@@ -178,8 +184,8 @@ export interface StreamSink<View = PayloadView> {
 }
 
 /**
- * Why a stream failed. `remote`: the peer sent an error. `link`: the link ended; `written: false` proves that the peer never saw the
- * request.
+ * Why a stream failed. `remote`: the peer sent an error. `link`: the link ended; `written: false` proves that the peer
+ * never saw the request.
  */
 export type StreamFault =
   | { readonly kind: 'remote'; readonly code: number; readonly data: Uint8Array }
@@ -189,7 +195,10 @@ export type StreamFault =
 export interface IncomingStream<View = PayloadView> {
   readonly interaction: Interaction;
   readonly stream: Stream<View>;
-  /** The format of the request's metadata. `scalebus`: that of the stream's kind. `composite`: RSocket composite metadata. */
+  /**
+   * The format of the request's metadata. `scalebus`: that of the stream's kind. `composite`: RSocket composite
+   * metadata.
+   */
   readonly metadataForm: 'scalebus' | 'composite';
   /** The request's metadata and data, valid only during the call. */
   readonly payload: View;
@@ -197,7 +206,10 @@ export interface IncomingStream<View = PayloadView> {
   readonly credit: number;
 }
 
-/** Accepts a stream and returns the sink that listens to it. It MUST NOT throw. To refuse, call `stream.fail` and return any sink. */
+/**
+ * Accepts a stream and returns the sink that listens to it. It MUST NOT throw. To refuse, call `stream.fail` and return
+ * any sink.
+ */
 export type StreamAcceptor<View = PayloadView> = (incoming: IncomingStream<View>) => StreamSink<View>;
 
 /** RSocket 1.0 stream error codes (Error Codes), as `Stream.fail` and `StreamFault` carry them. */

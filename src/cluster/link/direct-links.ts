@@ -35,7 +35,10 @@ export class DirectLinks {
     this.#findRelay = findRelay;
   }
 
-  /** Rejects with `unavailable`, `unauthorized`, or `name-taken` if the address leads to this node itself. The caller closes the link. */
+  /**
+   * Rejects with `unavailable`, `unauthorized`, or `name-taken` if the address leads to this node itself. The caller
+   * closes the link.
+   */
   dial(address: string): Promise<Link> {
     const { hub } = this.#deps;
     const name =

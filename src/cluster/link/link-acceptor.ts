@@ -225,7 +225,8 @@ export class LinkAcceptor {
   }
 
   /**
-   * Completes the handshake. With `isRegularLink`, the connection becomes the link of its peer, which an exchange does not.
+   * Completes the handshake. With `isRegularLink`, the connection becomes the link of its peer, which an exchange does
+   * not.
    */
   #bringUp(link: RsocketLink, peer: LinkPeer, isRegularLink: boolean): void {
     this.#endHello(link);

@@ -119,8 +119,8 @@ export class LinkHub implements LinkOwner {
   }
 
   /**
-   * Marks a connection as up, with its peer. `isCurrentLink` makes it the peer's current link, which `findLink` returns and
-   * listeners see. It is false for an exchange or a direct link.
+   * Marks a connection as up, with its peer. `isCurrentLink` makes it the peer's current link, which `findLink` returns
+   * and listeners see. It is false for an exchange or a direct link.
    */
   bringUp(link: RsocketLink, peer: LinkPeer, isCurrentLink: boolean): void {
     link.bringUp(peer);

@@ -198,8 +198,8 @@ export class LinkManager implements Links {
   }
 
   /**
-   * Returns, for each member with a link, the time since data last arrived. If all have been quiet for `pingAfterMs`, also
-   * sends each a KEEPALIVE.
+   * Returns, for each member with a link, the time since data last arrived. If all have been quiet for `pingAfterMs`,
+   * also sends each a KEEPALIVE.
    */
   measureSilence(pingAfterMs: number): readonly number[] {
     const links = this.#deps.membership.members().flatMap(({ name }) => this.#hub.findLink(name) ?? []);
@@ -401,7 +401,10 @@ export class LinkManager implements Links {
     this.#install(link, peer);
   }
 
-  /** Makes a connection the link of its peer. An earlier link to the same epoch finishes its calls; one to an older epoch is closed. */
+  /**
+   * Makes a connection the link of its peer. An earlier link to the same epoch finishes its calls; one to an older
+   * epoch is closed.
+   */
   #install(link: RsocketLink, peer: LinkPeer): void {
     if (this.#isLeaving) {
       link.close('left');
@@ -415,7 +418,8 @@ export class LinkManager implements Links {
     if (old !== undefined) this.#replace(old, peer.epoch);
     this.#closedByFin.delete(peer.name);
     this.#hub.bringUp(link, peer, true);
-    // A membership without gossip learns from links alone that this peer is alive: report it now, not at the next keep-alive.
+    // A membership without gossip learns from links alone that this peer is alive: report it now, not at the next
+    // keep-alive.
     this.#reportEvidence(peer, 'heard');
     this.#dialers.get(peer.name)?.onLinked();
   }

@@ -5,8 +5,9 @@ import { declareCounter } from '../../io/metrics/declared-metric.js';
 /** The metrics of links. */
 const linkMetrics = {
   /**
-   * `up`, `down`, `dialed`, `dial-failed`, `accepted`, `refused-full`, `refused-hello`, `refused-stock`, `hello-timeout`, `duplicate`,
-   * `callback-failed`, `relayed` (a link of this node), `relay-opened`, `relay-refused` (for others), `exchange`, `exchange-failed`.
+   * `up`, `down`, `dialed`, `dial-failed`, `accepted`, `refused-full`, `refused-hello`, `refused-stock`,
+   * `hello-timeout`, `duplicate`, `callback-failed`, `relayed` (a link of this node), `relay-opened`, `relay-refused`
+   * (for others), `exchange`, `exchange-failed`.
    */
   events: declareCounter<'event'>('scalebus_link_events_total', 'Connection events, by event'),
   relayedBytes: declareCounter(

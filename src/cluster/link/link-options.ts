@@ -38,7 +38,8 @@ export interface LinkOptions {
    */
   readonly keepAliveMs: number;
   /**
-   * A link that has received nothing for this time is closed as `silent`. Time in which this process was blocked does not count.
+   * A link that has received nothing for this time is closed as `silent`. Time in which this process was blocked does
+   * not count.
    * @defaultValue 30000 for guests and RSocket servers, 12000 between nodes
    */
   readonly lifetimeMs: number;
@@ -102,7 +103,10 @@ export interface RsocketClient {
   readonly data: Uint8Array;
 }
 
-/** The account as which an RSocket client acts. It has the `call` permission and the quotas of that account, and a change of the account disconnects it. */
+/**
+ * The account as which an RSocket client acts. It has the `call` permission and the quotas of that account, and a
+ * change of the account disconnects it.
+ */
 export interface RsocketAccount {
   readonly account: string;
 }

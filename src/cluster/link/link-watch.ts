@@ -338,8 +338,8 @@ export class LinkWatch {
   }
 
   /**
-   * Dials a member to replace its link. With `relayLink`, the link to another member, that member relays the connection.
-   * Otherwise it is direct.
+   * Dials a member to replace its link. With `relayLink`, the link to another member, that member relays the
+   * connection. Otherwise it is direct.
    */
   #dial(name: string, route: MemberRoute, relayLink: Link | undefined): void {
     const member = this.#findMember(name);

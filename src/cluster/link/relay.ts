@@ -81,8 +81,8 @@ export class Relay {
   }
 
   /**
-   * Copies bytes in both directions between the channel of the member that dialed (`dialerSide`) and the connection to its
-   * target (`targetSide`).
+   * Copies bytes in both directions between the channel of the member that dialed (`dialerSide`) and the connection to
+   * its target (`targetSide`).
    */
   #forwardBothWays(dialerSide: Connection, targetSide: Connection): void {
     this.#deps.hub.metrics.count('relay-opened');

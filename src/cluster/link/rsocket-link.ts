@@ -193,7 +193,10 @@ export class RsocketLink implements Link, RsocketEffects {
     this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);
   }
 
-  /** Accepts the SETUP for which `onSetup` returned `'wait'`, and reads what the client has sent since. It MUST follow `bringUp`. */
+  /**
+   * Accepts the SETUP for which `onSetup` returned `'wait'`, and reads what the client has sent since. It MUST follow
+   * `bringUp`.
+   */
   acceptSetup(): void {
     this.#awaitsLogin = false;
     this.engine.acceptSetup();
@@ -369,8 +372,8 @@ export class RsocketLink implements Link, RsocketEffects {
 
   /**
    * Checks for silence and sends a KEEPALIVE if one is due. Time in which this process was blocked does not count as
-   * silence, so a late tick moves `#lastReceivedAt` by its delay. The decision waits until the end of the turn, when bytes
-   * waiting in the socket have normally been read.
+   * silence, so a late tick moves `#lastReceivedAt` by its delay. The decision waits until the end of the turn, when
+   * bytes waiting in the socket have normally been read.
    */
   #tick(due: MonotonicMs): void {
     const now = this.#clock.now();
@@ -394,8 +397,8 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   /**
-   * Ends the link, and with `shouldDestroy` also destroys the connection. The streams and the owner are notified after this
-   * turn, so never inside one of their own calls.
+   * Ends the link, and with `shouldDestroy` also destroys the connection. The streams and the owner are notified after
+   * this turn, so never inside one of their own calls.
    */
   #finish(reason: LinkEndReason, shouldDestroy: boolean): void {
     if (this.#state === 'ended') return;

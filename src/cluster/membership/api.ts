@@ -165,7 +165,10 @@ export interface MembershipHealth {
 
 /** How much of the recently known cluster is out of reach. */
 export interface PartitionState {
-  /** Members that are reachable or failed, including this node. Members that left, or are known to have ended, do not count. */
+  /**
+   * Members that are reachable or failed, including this node. Members that left, or are known to have ended, do not
+   * count.
+   */
   readonly knownCount: number;
   /** Known members that have failed. Suspects do not count. */
   readonly lostCount: number;

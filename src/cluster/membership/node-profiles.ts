@@ -20,8 +20,8 @@ export const defaultPort = 7700;
 export const localPortsMax = 16;
 
 /**
- * For several nodes on one machine, without configuration: each listens on the first free port from 7700 to 7715 of 127.0.0.1 and looks for the
- * others there. This is the default of `createNode`.
+ * For several nodes on one machine, without configuration: each listens on the first free port from 7700 to 7715 of
+ * 127.0.0.1 and looks for the others there. This is the default of `createNode`.
  */
 export function local(): Profile {
   const ports = Array.from({ length: localPortsMax }, (_, index) => defaultPort + index);
@@ -29,7 +29,10 @@ export function local(): Profile {
   return { kind: 'local', host: '127.0.0.1', ports, seeds, nodes: localPortsMax };
 }
 
-/** For machines in one network. The node listens on every address, so it needs a `key`, mutual TLS or `insecure: true`, and `seeds`. */
+/**
+ * For machines in one network. The node listens on every address, so it needs a `key`, mutual TLS or `insecure: true`,
+ * and `seeds`.
+ */
 export function lan(nodes = 16): Profile {
   return { kind: 'lan', host: '0.0.0.0', ports: [defaultPort], seeds: [], nodes };
 }

@@ -102,8 +102,8 @@ export function checkSeeds(source: SeedSource): void {
 }
 
 /**
- * Returns true if there is no seed other than `ownAddress`, this node's address. Always false for a function, which may return
- * others later.
+ * Returns true if there is no seed other than `ownAddress`, this node's address. Always false for a function, which may
+ * return others later.
  */
 export function hasNoSeeds(source: SeedSource, ownAddress: string): boolean {
   return typeof source !== 'function' && splitSeeds(source).every((entry) => entry === ownAddress);

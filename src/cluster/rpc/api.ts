@@ -62,7 +62,8 @@ export interface InvokeOptions {
   /** Calls only the node of this name. @defaultValue any */
   readonly node?: string;
   /**
-   * Milliseconds until the call fails with `deadline-exceeded`; `Infinity` for no deadline. For a stream it is the time for all items together.
+   * Milliseconds until the call fails with `deadline-exceeded`; `Infinity` for no deadline. For a stream it is the time
+   * for all items together.
    * A call inside a handler never gets more time than that handler has left. @defaultValue the node's `rpc.timeout` (10 s); none for a stream
    */
   readonly timeoutMs?: number;

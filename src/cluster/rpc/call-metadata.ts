@@ -64,7 +64,10 @@ const flagHeaders = 4;
  */
 export const flagDefinitions = 8;
 
-/** Writes the metadata of a call in the wire version of its link. `define` is the route, when the request must define it. */
+/**
+ * Writes the metadata of a call in the wire version of its link. `define` is the route, when the request must define
+ * it.
+ */
 export function writeCallMetadata(
   writer: ByteWriter,
   route: { readonly number: number; readonly define: Route | undefined; readonly version: number },
@@ -98,8 +101,8 @@ export interface RoutedHead extends CallHead {
 }
 
 /**
- * Reads the metadata of a call and remembers its route in `routesByNumber`. Returns `undefined` when it is malformed, has a version above that of the
- * link, or an unknown route.
+ * Reads the metadata of a call and remembers its route in `routesByNumber`. Returns `undefined` when it is malformed,
+ * has a version above that of the link, or an unknown route.
  */
 export function readCallMetadata(
   reader: ByteReader,

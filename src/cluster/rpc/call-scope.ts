@@ -43,8 +43,8 @@ let storageUsers = 0;
 /**
  * Tracks which incoming call the running code belongs to, so that calls made by a handler inherit its deadline, its
  * depth (the number of nested calls) and its trace. Each node has one: the serving side enters it with `run`, and the
- * calling side reads it with `findInheritedLimits` and `inject`. On nodes with context propagation, it also stores the request
- * context of `node.context`.
+ * calling side reads it with `findInheritedLimits` and `inject`. On nodes with context propagation, it also stores the
+ * request context of `node.context`.
  *
  * On Node 20 an AsyncLocalStorage slows down every promise of the process after its first use. With `inheritance:
  * 'lazy'` it is therefore not used until the program creates the node's first client or calls `current()`. Until then
@@ -269,7 +269,9 @@ export function isBackgroundService(service: string): boolean {
   );
 }
 
-/** Runs work that does not belong to the call that caused it, so that its own calls inherit no deadline and no context. */
+/**
+ * Runs work that does not belong to the call that caused it, so that its own calls inherit no deadline and no context.
+ */
 export async function outsideCalls<T>(work: () => Promise<T>): Promise<T> {
   // Leaves the synchronous part of the handler.
   await Promise.resolve();

@@ -57,12 +57,15 @@ export type KeepResult<Result> = Result extends Observable<infer Item> | AsyncIt
 export interface Contexts {
   /** The current context. `undefined` outside of handlers and of `run`. */
   current(this: void): RequestContext | undefined;
-  /** Runs `work`, and all that it starts, in a new context. Throws `invalid-options`, and `too-large` for too much `meta`. */
+  /**
+   * Runs `work`, and all that it starts, in a new context. Throws `invalid-options`, and `too-large` for too much
+   * `meta`.
+   */
   run<Result>(this: void, options: ContextOptions, work: () => Result): Result;
   /**
-   * Wraps the callback of an RxJS operator, so that it runs in the context of its event, as in `concatMap(keep((event) => save(event)))`. An
-   * Observable or async iterable that it returns is read in that context too. The wrapper throws `invalid-value` for anything but an event
-   * of this node's `observe`.
+   * Wraps the callback of an RxJS operator, so that it runs in the context of its event, as in `concatMap(keep((event)
+   * => save(event)))`. An Observable or async iterable that it returns is read in that context too. The wrapper throws
+   * `invalid-value` for anything but an event of this node's `observe`.
    */
   keep<Event, Result>(this: void, work: (event: Event) => Result): (event: Event) => KeepResult<Result>;
 }

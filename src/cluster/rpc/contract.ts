@@ -187,7 +187,9 @@ export interface ContractParts<Methods extends ContractMethods> {
   readonly methods: Methods;
 }
 
-/** Makes a contract. Names have 1 to 128 letters, digits, `.`, `_` or `-`. Throws `invalid-options` for a malformed one. */
+/**
+ * Makes a contract. Names have 1 to 128 letters, digits, `.`, `_` or `-`. Throws `invalid-options` for a malformed one.
+ */
 export function defineService<Methods extends ContractMethods>(
   name: string,
   parts: ContractParts<Methods>,

@@ -26,7 +26,10 @@ export interface DefinedError<Data> extends ClusterError {
 
 /** A kind of error that a handler can throw to its caller. */
 export interface ErrorDefinition<Data = void, Given = Data> extends ErrorDescription {
-  /** Returns the error to throw. Throws `invalid-value` for data that the schema refuses, that is not JSON, or that is too long. */
+  /**
+   * Returns the error to throw. Throws `invalid-value` for data that the schema refuses, that is not JSON, or that is
+   * too long.
+   */
   create(data: Given, message?: string): DefinedError<Data>;
   /** Says whether something that was caught is this error. It compares the code, and trusts the data like a result. */
   readonly is: (error: unknown) => error is DefinedError<Data>;

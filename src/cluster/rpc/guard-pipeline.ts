@@ -109,8 +109,8 @@ interface Cause {
  * - Once the operator may be holding a value (`#mayHoldValue`), causes are no longer reliable, and such outputs get the
  *   empty context.
  *
- * Invariant: `#mayHoldValue` and `#feedsSubjects` only change from false to true. In an uncertain case a context is dropped
- * rather than guessed.
+ * Invariant: `#mayHoldValue` and `#feedsSubjects` only change from false to true. In an uncertain case a context is
+ * dropped rather than guessed.
  */
 class OperatorGuard {
   readonly #stage: Stage;
@@ -263,8 +263,8 @@ const guardedSubscribers = new WeakSet<object>();
  * notifies all its subscribers in the context of one request. Guarded subscribers that belong to other requests then
  * run in the empty context instead.
  *
- * `downstream` is the most downstream subscriber. In RxJS each subscriber registers with the next one downstream through
- * `add`, so intercepting `add` finds the whole chain.
+ * `downstream` is the most downstream subscriber. In RxJS each subscriber registers with the next one downstream
+ * through `add`, so intercepting `add` finds the whole chain.
  */
 export function guardUpstream(downstream: Subscriber<unknown>, contexts: PipelineContexts): void {
   guardedSubscribers.add(downstream);

@@ -16,8 +16,8 @@ export class InputCopies {
   /** Unused buffers by capacity. */
   readonly #freeByCapacity = new Map<number, Uint8Array[]>();
   /**
-   * Cache of the last used list of `#freeByCapacity`, for the capacity `#lastCapacityBytes`. Most programs send many inputs of one
-   * length.
+   * Cache of the last used list of `#freeByCapacity`, for the capacity `#lastCapacityBytes`. Most programs send many
+   * inputs of one length.
    */
   #lastFreeList: Uint8Array[] = [];
   #lastCapacityBytes = -1;

@@ -45,7 +45,10 @@ export class InstanceDirectory {
     return [...this.#services.values()].flatMap((instances) => Array.from(instances.values()));
   }
 
-  /** Calls the listener for changes from now on. Read `instances` in the same turn of the event loop, and nothing is missed. */
+  /**
+   * Calls the listener for changes from now on. Read `instances` in the same turn of the event loop, and nothing is
+   * missed.
+   */
   listen(listener: (event: InstanceEvent) => void): Unlisten {
     return this.#listeners.add(listener);
   }

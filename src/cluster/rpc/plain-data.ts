@@ -4,8 +4,8 @@ import { toEncodable } from '../../io/codec/data-codec.js';
 import type { PlainData } from '../../io/codec/plain-data-type.js';
 
 /**
- * A schema that converts all instances in a value to plain data, so that the receiver has the same value and the right type on every node.
- * It refuses what cannot be sent, and checks nothing else.
+ * A schema that converts all instances in a value to plain data, so that the receiver has the same value and the right
+ * type on every node. It refuses what cannot be sent, and checks nothing else.
  *
  * @example
  * const find = call({ input: plainData<string>(), output: plainData<Order>() });

@@ -17,8 +17,9 @@ import type {
 /** Typed calls across the cluster. */
 export interface RpcManager extends RpcApi {
   /**
-   * Serves a contract at this node until the registration is stopped. Throws `invalid-options` when this node has an instance with the same id,
-   * and when a handler is missing or belongs to no method; `too-large` when the contract has too many methods or tags.
+   * Serves a contract at this node until the registration is stopped. Throws `invalid-options` when this node has an
+   * instance with the same id, and when a handler is missing or belongs to no method; `too-large` when the contract has
+   * too many methods or tags.
    */
   register<Methods extends ContractMethods>(
     contract: ServiceContract<Methods>,
@@ -44,13 +45,16 @@ export interface RpcManager extends RpcApi {
   invoke(service: string, method: string, input: unknown, options?: RpcInvokeOptions): Promise<unknown>;
   /** Calls a method with many items by its name, without types. */
   invokeStream(service: string, method: string, input: unknown, options?: RpcInvokeOptions): AsyncIterable<unknown>;
-  /** The current instances, those of this node included. For a contract: only those with a method that a client can call. */
+  /**
+   * The current instances, those of this node included. For a contract: only those with a method that a client can
+   * call.
+   */
   instances(service?: ServiceContract | string): readonly ServiceInstance[];
   /** Emits all current instances as `added`, and then each change. Completes when this node stops. */
   instances$(service: ServiceContract | string): Observable<InstanceEvent>;
   /**
-   * Resolves when enough instances can be called. Rejects with `deadline-exceeded`, with `incompatible` when there are only instances of
-   * another major version, and with `stopped` when this node stops.
+   * Resolves when enough instances can be called. Rejects with `deadline-exceeded`, with `incompatible` when there are
+   * only instances of another major version, and with `stopped` when this node stops.
    */
   whenAvailable(contract: ServiceContract, options?: WaitOptions): Promise<void>;
   /** Calls the listener for each new instance on which a client of this node cannot call all its methods. */

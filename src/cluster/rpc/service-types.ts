@@ -106,7 +106,8 @@ export const passedOn: unique symbol = Symbol('passedOn');
 /** Options of one call. A retry reads them again, so do not change them until the call has ended. */
 export interface CallOptions {
   /**
-   * Milliseconds until the call fails with `deadline-exceeded`; `Infinity` for no deadline. A call inside a handler never gets more time
+   * Milliseconds until the call fails with `deadline-exceeded`; `Infinity` for no deadline. A call inside a handler
+   * never gets more time
    * than that handler has left. @defaultValue the client's; none for a stream or a channel
    */
   readonly timeoutMs?: number;
@@ -138,7 +139,8 @@ export interface CallOptions {
 /** Options of a call with many items. */
 export interface StreamOptions extends Omit<CallOptions, 'idempotencyKey'> {
   /**
-   * Items that the other side may send before this side has read them. More is faster over long distances and takes more memory.
+   * Items that the other side may send before this side has read them. More is faster over long distances and takes
+   * more memory.
    * @defaultValue 64
    */
   readonly credit?: number;

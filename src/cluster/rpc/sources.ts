@@ -25,8 +25,8 @@ export function fromCredit<T>(produce: (request: CreditRequest<T>) => void): Cre
 }
 
 /**
- * Makes a source of an Observable. Items wait in a queue of `queueMax`; when it is full, `policy` says what happens: `drop-oldest`,
- * `drop-newest`, `latest` (keeps only one item) or `error` (ends the stream with `overflow`).
+ * Makes a source of an Observable. Items wait in a queue of `queueMax`; when it is full, `policy` says what happens:
+ * `drop-oldest`, `drop-newest`, `latest` (keeps only one item) or `error` (ends the stream with `overflow`).
  */
 export function withOverflow<T>(
   source: Observable<T>,

@@ -62,7 +62,10 @@ function nameOf({ service, method }: SpanSubject): string {
   return `${service}/${method}`;
 }
 
-/** The attributes of OpenTelemetry's semantic conventions for RPC. `rpc.system` and `rpc.service` are the names before they were stable. */
+/**
+ * The attributes of OpenTelemetry's semantic conventions for RPC. `rpc.system` and `rpc.service` are the names before
+ * they were stable.
+ */
 function optionsOf(work: SpanSubject): SpanOptions {
   const names = { 'rpc.system.name': 'scalebus', 'rpc.method': nameOf(work) };
   return { kind: work.kind, attributes: { ...names, 'rpc.system': 'scalebus', 'rpc.service': work.service } };

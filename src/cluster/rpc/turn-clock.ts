@@ -18,7 +18,10 @@ export class TurnClock {
   #readingCount = 0;
   /** True while the microtask that invalidates the reading is queued. */
   #isInvalidationQueued = false;
-  /** Ring buffer of the last `staleReadingsMax` readings that became stale. `#staleByMs` has by how much, at the same index. */
+  /**
+   * Ring buffer of the last `staleReadingsMax` readings that became stale. `#staleByMs` has by how much, at the same
+   * index.
+   */
   readonly #staleReadings: number[] = [];
   readonly #staleByMs: number[] = [];
   #nextStaleIndex = 0;

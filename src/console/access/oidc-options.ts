@@ -23,7 +23,10 @@ export const oidcFields = fields({
   clientId: text({ required: true }),
   /** The secret of that client. @defaultValue none: a public client */
   clientSecret: secret(),
-  /** The URL under which browsers reach the console. The provider must allow the redirect to `api/oidc-callback` below it. */
+  /**
+   * The URL under which browsers reach the console. The provider must allow the redirect to `api/oidc-callback` below
+   * it.
+   */
   url: having(safeUrl, { required: true }),
   /** The scopes that the console requests. */
   scope: text({ defaultValue: 'openid profile' }),

@@ -18,7 +18,10 @@ import type { OidcLogin } from './oidc-login.js';
 import type { SessionCookies } from './session-cookies.js';
 import type { GuessLimit } from '../../cluster/access/guess-limit.js';
 
-/** Finds the user of a request by its headers, such as a token or the cookie of another program. `from` is the address of the client. */
+/**
+ * Finds the user of a request by its headers, such as a token or the cookie of another program. `from` is the address
+ * of the client.
+ */
 export type ConsoleAuthenticate = (request: {
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   readonly from: string;
@@ -113,8 +116,8 @@ export class RequestGuard {
   /**
    * Authenticates a request that has passed `checkOrigin`.
    *
-   * `currentCaller` is the current caller of an open connection. If this node knows that its login has ended, the method
-   * returns `undefined` without a remote call or a password hash, and the old secret is not counted as a failed
+   * `currentCaller` is the current caller of an open connection. If this node knows that its login has ended, the
+   * method returns `undefined` without a remote call or a password hash, and the old secret is not counted as a failed
    * attempt. It also returns `undefined` if the credentials now identify someone else, because everything that is open
    * on the connection was authorized for `currentCaller`.
    */
@@ -238,7 +241,9 @@ export class RequestGuard {
     this.#parts.logger.warn('a token has come over the network without TLS: give the console a certificate', { from });
   }
 
-  /** Applies the `loginTimeoutMs` timeout to a credential check, and hides the details of its errors from the client. */
+  /**
+   * Applies the `loginTimeoutMs` timeout to a credential check, and hides the details of its errors from the client.
+   */
   #withTimeout<T>(work: Promise<T>): Promise<T> {
     // The client is not authenticated yet, so the cause only goes to the log.
     const guarded = work.catch((cause: unknown) => {

@@ -24,8 +24,8 @@ import { ShortEventCache } from './short-event-cache.js';
  */
 const unmeteredValuesMax = 2;
 /**
- * Heap budget shared by all values beyond `unmeteredValuesMax`. There is no backpressure to the publisher here, so values that
- * exceed it are dropped.
+ * Heap budget shared by all values beyond `unmeteredValuesMax`. There is no backpressure to the publisher here, so
+ * values that exceed it are dropped.
  */
 const extraBytesMax = 8_388_608;
 const longStringLength = 262_144;

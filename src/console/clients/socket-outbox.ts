@@ -48,8 +48,9 @@ const shortMessageLengthMax = 1024;
 /** Maximum number of short messages that are packed into one entry, and of ids in one fan-out. */
 const messagesPerEntry = 32;
 /**
- * The initial and the largest value of `#bufferedShortMax`. Short messages are not all handed to a socket that is behind, because
- * each costs some heap objects and a callback in the socket's buffer, while they are cheap in this queue.
+ * The initial and the largest value of `#bufferedShortMax`. Short messages are not all handed to a socket that is
+ * behind, because each costs some heap objects and a callback in the socket's buffer, while they are cheap in this
+ * queue.
  */
 const [bufferedShortLimitMin, bufferedShortLimitMax] = [16, 4096];
 const lineFeed = 10;
@@ -59,8 +60,8 @@ const lineFeed = 10;
  * still being serialized, while the client is slow, or while the write time slice is used up. That slice limits the
  * time that all sockets together spend writing in one turn of the event loop.
  *
- * The queue is `#entries` followed by `#unpackedMessages`, and is always written in that order. An entry in the state `due` blocks
- * all later ones. To save heap, short messages are packed into byte arrays, and an event that goes to many
+ * The queue is `#entries` followed by `#unpackedMessages`, and is always written in that order. An entry in the state
+ * `due` blocks all later ones. To save heap, short messages are packed into byte arrays, and an event that goes to many
  * subscriptions is queued as a list of ids. `#waitingLength` is the total length of the queue, and is 0 exactly if the
  * queue is empty.
  */
@@ -117,8 +118,8 @@ export class SocketOutbox {
   }
 
   /**
-   * Sends an event to the subscription `id`. The messages of one event differ only in their `id` field, and `jsonAfterId`
-   * is the JSON that follows that field.
+   * Sends an event to the subscription `id`. The messages of one event differ only in their `id` field, and
+   * `jsonAfterId` is the JSON that follows that field.
    *
    * The first `messagesPerEntry` subscriptions of this socket that receive a short event each get a normal message. For
    * further ones, only the id is added to a `FanOut`, which keeps the work per subscription small. Returns false if the

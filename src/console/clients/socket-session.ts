@@ -189,8 +189,8 @@ export class SocketSession {
     caller().require(type, topic);
     const value = frame.payload('value');
     const clientHeaders = withoutSystemHeaders(frame.headers(), 'client');
-    // `addUserHeader` and `addRetainerHeader` use no cryptography. They add headers that the client cannot set itself: the user
-    // who sends a request, or the account whose quota is charged for a retained event.
+    // `addUserHeader` and `addRetainerHeader` use no cryptography. They add headers that the client cannot set itself:
+    // the user who sends a request, or the account whose quota is charged for a retained event.
     const headers =
       type === 'request'
         ? addUserHeader(topic, clientHeaders, caller().name, principal.scope)
@@ -267,8 +267,8 @@ export class SocketSession {
   }
 
   /**
-   * Sends an event to the subscription `id`, or records a gap. `subscriptionKey` identifies the subscription in the JSON caches
-   * that all clients share.
+   * Sends an event to the subscription `id`, or records a gap. `subscriptionKey` identifies the subscription in the
+   * JSON caches that all clients share.
    */
   #deliver(id: number, event: BusEvent, subscriptionKey: object): void {
     const { caller, isFull } = this.#parts;

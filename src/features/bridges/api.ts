@@ -14,7 +14,10 @@ export type { BridgeCounters, BridgeDropReason, BridgeServerInfo } from './api/b
  * such bridge.
  */
 export interface Bridges {
-  /** Runs a bridge on this node, without a registry. `fields` are those of a bridge file. A second call replaces the fields. */
+  /**
+   * Runs a bridge on this node, without a registry. `fields` are those of a bridge file. A second call replaces the
+   * fields.
+   */
   start(name: string, fields: Readonly<Record<string, unknown>>): Promise<void>;
   /** Stops a bridge on this node. Its queue is retained. */
   stop(name: string): Promise<void>;

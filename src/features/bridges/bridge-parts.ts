@@ -101,11 +101,13 @@ export interface QueueResponses {
 
 /**
  * Queries the MQTT bridges on all nodes. Before a bridge subscribes, it waits for the retained messages that other
- * bridges still have to send to the same server, because it would otherwise receive outdated values. `serverId` identifies
- * that server by its hosts and user.
+ * bridges still have to send to the same server, because it would otherwise receive outdated values. `serverId`
+ * identifies that server by its hosts and user.
  */
 export interface OtherBridges {
-  /** Lists the bridges that may send to `serverId`: those known to do so, and those whose file this node does not have. */
+  /**
+   * Lists the bridges that may send to `serverId`: those known to do so, and those whose file this node does not have.
+   */
   names(serverId: string): readonly string[];
   queues(bridge: string, serverId: string): Promise<QueueResponses>;
   retained(

@@ -12,8 +12,8 @@ import { TemplateCompiler } from '../../expression/template-compiler.js';
 
 /**
  * Creates what is needed to read the fields of one bridge definition: compilers for its expressions and templates, and
- * a source for its secrets. `restrictsSecrets` is true for a resource in the registry, which may only read certain secrets,
- * and false for a bridge that the program starts.
+ * a source for its secrets. `restrictsSecrets` is true for a resource in the registry, which may only read certain
+ * secrets, and false for a bridge that the program starts.
  */
 export function createFileTools(
   clock: Clock,

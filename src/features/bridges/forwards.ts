@@ -93,9 +93,9 @@ export class Forwards {
   }
 
   /**
-   * Returns the forwards that match a topic. `isDirectSend` marks a message that a program or rule has passed to the bridge's
-   * `send`, instead of publishing it. If such a message matches no pattern, it gets the *fallback forward*: the first
-   * one without patterns, or else the first one.
+   * Returns the forwards that match a topic. `isDirectSend` marks a message that a program or rule has passed to the
+   * bridge's `send`, instead of publishing it. If such a message matches no pattern, it gets the *fallback forward*:
+   * the first one without patterns, or else the first one.
    */
   match(topic: string, isDirectSend: boolean): readonly Match[] {
     const matches = this.#matchesByTopic.get(topic) ?? this.#computeMatches(topic);

@@ -91,8 +91,8 @@ export class Intake {
     const take = (event: SinkEvent): Promise<unknown> | undefined =>
       this.#onEvent({ ...event, captures: {} }, { stableId: event.id });
     // If a sink is stuck, the cluster may store its reports in a separate backlog stream, and acknowledge them from
-    // there. The internal bridge of the device history, the only one with `connectorState`, does not allow that. Before a
-    // query or a removal, the history waits until the bridge's queue is sent, and that would miss the reports in a
+    // there. The internal bridge of the device history, the only one with `connectorState`, does not allow that. Before
+    // a query or a removal, the history waits until the bridge's queue is sent, and that would miss the reports in a
     // backlog.
     const takesBacklog = file.connectorState === undefined || undefined;
     this.#sinkRegistration = claims?.claim({ kind: 'bridge', name, patterns, group, take, takesBacklog });

@@ -98,7 +98,10 @@ const servers = list(either([serverAddress, serverWithLogin], { expected: 'an ad
 
 /** Where the bridge connects. */
 export const serverFields = fields({
-  /** The address of the first server, or an array in order of preference. An item may be `{ server, username, password, tls }`. */
+  /**
+   * The address of the first server, or an array in order of preference. An item may be `{ server, username, password,
+   * tls }`.
+   */
   server: servers,
   /** Fallback servers, used while the first one is down. */
   backupServer: servers,
@@ -249,7 +252,10 @@ export const subscriptionFields = fields({
   ...affixFields.shape,
 });
 
-/** The fields of the kind `bridge`, with those of all built-in connectors. A connector that a program defines may have more. */
+/**
+ * The fields of the kind `bridge`, with those of all built-in connectors. A connector that a program defines may have
+ * more.
+ */
 export const bridgeResource = fields({
   /** The type of the remote system. @defaultValue determined by the scheme of `server` */
   type: anyString,

@@ -138,9 +138,9 @@ export class PartRunner {
       deadLetter: (message, reason, text) => this.#sender.deadLetterConfirmed(message, reason, text),
       countLost: (count) => this.#sender.countDropped('queue-limit', count),
     };
-    // The stored progress has the connector's state in `connectorState`, and the delivery count at that time in `endStateAt`.
-    // If that count differs from `delivered`, an earlier release has delivered messages since, without updating the
-    // state.
+    // The stored progress has the connector's state in `connectorState`, and the delivery count at that time in
+    // `endStateAt`. If that count differs from `delivered`, an earlier release has delivered messages since, without
+    // updating the state.
     file.connectorState?.load(progress.endState, owner, progress.endStateAt !== progress.delivered);
     // `progress.node` is the last holder of the lease, or '' if there has been none.
     this.#leaseAllowedFromMs = [self, ''].includes(progress.node) ? 0 : clock.now() + leaseMs + checkIntervalMs;
@@ -205,8 +205,8 @@ export class PartRunner {
   }
 
   /**
-   * Waits until the messages that are now in the queue are finished. With `ignoresWaitingKeys`, keys that the connector has
-   * put on hold are ignored.
+   * Waits until the messages that are now in the queue are finished. With `ignoresWaitingKeys`, keys that the connector
+   * has put on hold are ignored.
    */
   async awaitSent(timeoutMs: number, ignoresWaitingKeys: boolean): Promise<SentState> {
     const { clock } = this.#deps;

@@ -91,8 +91,8 @@ export class Receiver {
     for (const letter of letters) {
       const { headers, value, key } = letter;
       // The subscriptions may have been edited since the letter was stored. Its mark has the fingerprints that they had
-      // then, and the index of the letter's own subscription, from which `findRouteAfterEdit` finds the current index. An
-      // earlier release stored no fingerprints, and -1 marks a letter that must not be published.
+      // then, and the index of the letter's own subscription, from which `findRouteAfterEdit` finds the current index.
+      // An earlier release stored no fingerprints, and -1 marks a letter that must not be published.
       const { index, routeFingerprints: among } = readRouteMark(headers);
       const route =
         among === undefined || index < 0 ? index : findRouteAfterEdit(among.split(','), index, currentFingerprints);

@@ -95,8 +95,8 @@ export class Sender {
   }
 
   /**
-   * Moves the oldest failed message to the dead letters, ignoring the keys in `excludedKeys`. Resolves with false if there
-   * is none.
+   * Moves the oldest failed message to the dead letters, ignoring the keys in `excludedKeys`. Resolves with false if
+   * there is none.
    */
   async deadLetterOldest(excludedKeys: ReadonlySet<string>): Promise<boolean> {
     const item = this.window.takeOldestFailed(excludedKeys);

@@ -47,7 +47,8 @@ interface WaitStatus {
 }
 
 /**
- * One link to a server, from the start of connecting until it closes. `inFlight` has its sends and deliveries in flight.
+ * One link to a server, from the start of connecting until it closes. `inFlight` has its sends and deliveries in
+ * flight.
  */
 interface Attempt extends WaitStatus {
   readonly server: number;
@@ -290,8 +291,8 @@ export class ServerLinks {
   }
 
   /**
-   * Limits the duration of `work`. `defaultMessage` begins the timeout error, unless the connector has described what it waits
-   * for.
+   * Limits the duration of `work`. `defaultMessage` begins the timeout error, unless the connector has described what
+   * it waits for.
    */
   #within<Value>(timeoutMs: number, work: Promise<Value>, wait: WaitStatus, defaultMessage: string): Promise<Value> {
     return within(this.#deps.clock, timeoutMs, work, () => {

@@ -5,7 +5,8 @@ import type { RunningBridgeDeps } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 
 /**
- * Ends the session on the server with index `stale` while `active` is in use. Resolves with true if there was a session.
+ * Ends the session on the server with index `stale` while `active` is in use. Resolves with true if there was a
+ * session.
  */
 export type EndSession = (stale: number, active: number, cancel: CancelToken) => Promise<boolean>;
 

@@ -10,7 +10,10 @@ import type { LoginPass } from '../devices/api/login-pass.js';
 export interface BrokerRights {
   /** Whether the client may publish on a topic. */
   readonly mayPublish?: (topic: string) => boolean;
-  /** Whether the client may subscribe to a filter. A member of a `group` takes messages away from the others, so it should be allowed to read all of them. */
+  /**
+   * Whether the client may subscribe to a filter. A member of a `group` takes messages away from the others, so it
+   * should be allowed to read all of them.
+   */
   readonly maySubscribe?: (filter: string, group?: string) => boolean;
   /** Whether the client may get the messages of a topic that it subscribed to. */
   readonly mayRead?: (topic: string) => boolean;
@@ -37,7 +40,10 @@ export type BrokerAdmission =
   | ({ readonly kind: 'admitted' } & BrokerGrant)
   | { readonly kind: 'refused'; readonly reason: 'bad-credentials' | 'not-authorized' | 'unavailable' | 'banned' };
 
-/** Decides which clients may connect, and what each of them may do. If it throws or rejects, the client is refused with `unavailable`. */
+/**
+ * Decides which clients may connect, and what each of them may do. If it throws or rejects, the client is refused with
+ * `unavailable`.
+ */
 export type BrokerAuthenticate = (attempt: ConnectAttempt) => BrokerLoginAnswer | Promise<BrokerLoginAnswer>;
 
 /** The result of a login. `next` means that it does not know the client, so the next login decides. */
@@ -55,7 +61,10 @@ export const badCredentials: Extract<BrokerAdmission, { readonly kind: 'refused'
 /** The permissions of a superuser, whom the ACL file does not limit. */
 export const allPermissions: BrokerRights = { mayPublish: () => true, maySubscribe: () => true, mayRead: () => true };
 
-/** One method of enhanced authentication (MQTT 5, 4.12), such as SCRAM. It begins an exchange for each client that names it. */
+/**
+ * One method of enhanced authentication (MQTT 5, 4.12), such as SCRAM. It begins an exchange for each client that names
+ * it.
+ */
 export type BrokerAuthMethod = (attempt: ConnectAttempt) => BrokerAuthExchange;
 
 /**

@@ -1,4 +1,7 @@
-/** Counters of the broker on one node. Sessions and retained messages count on the node that owns them. From `connected` on, the counters only grow. */
+/**
+ * Counters of the broker on one node. Sessions and retained messages count on the node that owns them. From `connected`
+ * on, the counters only grow.
+ */
 export interface BrokerCounters {
   /** Clients that are connected now. */
   clients: number;
@@ -84,7 +87,10 @@ export interface BrokerCounters {
   slotTimeouts: number;
   /** Stored records that could not be read. */
   unreadable: number;
-  /** Clients that were disconnected by a limit, because another client took their device over, or because their client id is taken again and again. */
+  /**
+   * Clients that were disconnected by a limit, because another client took their device over, or because their client
+   * id is taken again and again.
+   */
   evicted: number;
   /** Direct messages on `{parent}/p2p/{clientId}` that the subscribers of their topic did not get. */
   hidden: number;

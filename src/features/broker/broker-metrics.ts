@@ -4,12 +4,13 @@ import { acknowledgementBuckets } from '../devices/api/gateway-metrics.js';
 /** The metrics of the MQTT broker. */
 export const brokerMetrics = {
   /**
-   * `connected`, `refused`, `postponed`, `revoked` (disconnected by the deny list, or by a change of the account), `connectsDelayed` (the client
-   * connects in a loop), `throttled` (the client was above its rate), `filtersRefused`, `takenOver`, `violations`, `messagesIn`, `messagesOut`,
-   * `repeated`, `messagesRefused`, `unconfirmed`, `droppedFull`, `droppedExpired`, `droppedTooLarge`, `droppedNotReading`, `droppedRefused`,
-   * `retainRefused`, `sessionsExpired`, `wills`, `willsDropped`, `droppedNotConnected`, `droppedNotAllowed`, `clientsLost`, `storedOnOneNode`,
-   * `slotRetries`, `slotTimeouts`, `unreadable`, `evicted` (disconnected by a limit, or by a takeover of its device), `hidden` (a message on
-   * `{parent}/p2p/…` whose topic has subscribers), `headersDropped`.
+   * `connected`, `refused`, `postponed`, `revoked` (disconnected by the deny list, or by a change of the account),
+   * `connectsDelayed` (the client connects in a loop), `throttled` (the client was above its rate), `filtersRefused`,
+   * `takenOver`, `violations`, `messagesIn`, `messagesOut`, `repeated`, `messagesRefused`, `unconfirmed`,
+   * `droppedFull`, `droppedExpired`, `droppedTooLarge`, `droppedNotReading`, `droppedRefused`, `retainRefused`,
+   * `sessionsExpired`, `wills`, `willsDropped`, `droppedNotConnected`, `droppedNotAllowed`, `clientsLost`,
+   * `storedOnOneNode`, `slotRetries`, `slotTimeouts`, `unreadable`, `evicted` (disconnected by a limit, or by a
+   * takeover of its device), `hidden` (a message on `{parent}/p2p/…` whose topic has subscribers), `headersDropped`.
    */
   events: declareCounter<'event'>('scalebus_mqtt_events_total', 'MQTT broker activity, by event'),
   /** `allow`, `deny`, `ignore`, `failed`. */

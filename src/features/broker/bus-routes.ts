@@ -62,9 +62,9 @@ export interface BusRoutesDeps {
  * - `#intake` belongs to a group of all brokers, so that exactly one of them passes each message from a program to
  *   `onProgramMessage`.
  *
- * The bus normally calls local handlers synchronously. While `publish` runs, `#publishing` therefore identifies the event
- * as this broker's own, which saves converting it back to a message. Messages with an id may be published more than
- * once, and are deduplicated before delivery.
+ * The bus normally calls local handlers synchronously. While `publish` runs, `#publishing` therefore identifies the
+ * event as this broker's own, which saves converting it back to a message. Messages with an id may be published more
+ * than once, and are deduplicated before delivery.
  */
 export class BusRoutes {
   /** Incremented whenever the local subscribers of some topic may have changed. */
@@ -91,8 +91,8 @@ export class BusRoutes {
   #publishing: Message | undefined;
   #publishingBusTopic = '';
   /**
-   * What to add to the bus's count of the receivers of `#publishing`. The bus counts `#clientSubscription` as one receiver, however
-   * many local clients get the message through it. So this is the number of those clients minus one.
+   * What to add to the bus's count of the receivers of `#publishing`. The bus counts `#clientSubscription` as one
+   * receiver, however many local clients get the message through it. So this is the number of those clients minus one.
    */
   #receiverCorrection = 0;
   /**
@@ -242,8 +242,8 @@ export class BusRoutes {
   }
 
   /**
-   * Like `announceFilters`, for a session with many filters. Calls `add` for a slice of them in each turn of the event loop.
-   * Cancelling skips the rest.
+   * Like `announceFilters`, for a session with many filters. Calls `add` for a slice of them in each turn of the event
+   * loop. Cancelling skips the rest.
    */
   resume<Item extends { readonly filter: string }>(
     items: readonly Item[],
@@ -253,8 +253,8 @@ export class BusRoutes {
     let endWait: (() => void) | undefined;
     const cancelSlices = this.#slices.add(
       visitFilters(items, add, () => {
-        // `add` has subscribed to all filters, so only the wait of `announceFilters` is needed. That wait covers every filter
-        // added so far, and passing one filter is enough to trigger it.
+        // `add` has subscribed to all filters, so only the wait of `announceFilters` is needed. That wait covers every
+        // filter added so far, and passing one filter is enough to trigger it.
         endWait = this.announceFilters(
           items.slice(0, 1).map(({ filter }) => filter),
           onReady,
@@ -491,8 +491,8 @@ const handledConfirmation: ConfirmOptions = { level: 'handled', timeoutMs: 30_00
 const willConfirmation: ConfirmOptions = { timeoutMs: 20_000 };
 
 /**
- * Maximum wait in `announceFilters`. It is short because many clients resume just after a node has died, and that node cannot
- * respond.
+ * Maximum wait in `announceFilters`. It is short because many clients resume just after a node has died, and that node
+ * cannot respond.
  */
 const announceMsMax = 100;
 

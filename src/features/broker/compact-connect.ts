@@ -21,8 +21,8 @@ export interface PackedUserProperties {
 const lightBytesMax = 16_384;
 
 /**
- * Returns the CONNECT without user properties. Those of the packet are unused, and `packWillProperties` preserves those of
- * the will.
+ * Returns the CONNECT without user properties. Those of the packet are unused, and `packWillProperties` preserves those
+ * of the will.
  */
 export function withoutUserProperties(connect: ConnectPacket): ConnectPacket {
   const { properties, will } = connect;

@@ -122,8 +122,8 @@ async function openBroker(
   /**
    * Resolves the attached files in the options of the broker or of one listener.
    *
-   * `contentAndNameViews` has two elements, each the part of the document that `options` was read from. In the first, the
-   * name of an attached file is replaced by its content. The second is what the operator typed, with the name.
+   * `contentAndNameViews` has two elements, each the part of the document that `options` was read from. In the first,
+   * the name of an attached file is replaced by its content. The second is what the operator typed, with the name.
    */
   const resolveAttachedFiles = async (options: Options, contentAndNameViews: readonly unknown[]): Promise<Options> => {
     const result = { ...(await replaceWithTempPath(options, 'aclFile')) };

@@ -40,8 +40,8 @@ export interface MqttBroker {
 }
 
 /**
- * Runs an MQTT broker on a running node. The topic `a/b` of its clients is `/mqtt/a/b` on the bus. Throws `invalid-options`, `insecure-address`,
- * `not-started` or `stopped`.
+ * Runs an MQTT broker on a running node. The topic `a/b` of its clients is `/mqtt/a/b` on the bus. Throws
+ * `invalid-options`, `insecure-address`, `not-started` or `stopped`.
  *
  * @example
  * const broker = createMqttBroker(node, { listen: '127.0.0.1:1883' });

@@ -26,7 +26,9 @@ import { createProxyLayer } from '../../io/transport/proxy-layer.js';
 /** The gateway for the MQTT devices of one node. */
 export type MqttGateway = NodeGateway;
 
-/** Connects MQTT devices to a running node. Throws `invalid-options`, `insecure-address`, `not-started` or `stopped`. */
+/**
+ * Connects MQTT devices to a running node. Throws `invalid-options`, `insecure-address`, `not-started` or `stopped`.
+ */
 export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = {}): MqttGateway {
   checkRunning(node);
   const { listen, proxyProtocol, ...gatewayOptions } = readMqttGateway(options);

@@ -9,8 +9,8 @@ import type { BrokerCluster } from './cluster/broker-cluster.js';
 export interface LastTopic {
   lastTopic: string | undefined;
   /**
-   * The revision at which `hasNoReceivers` was computed, or -1 if it was not. The revision is a sum of counters, which grows
-   * whenever the receivers of some topic may have changed.
+   * The revision at which `hasNoReceivers` was computed, or -1 if it was not. The revision is a sum of counters, which
+   * grows whenever the receivers of some topic may have changed.
    */
   lastRevision: number;
   /** True if no connected client, bus subscriber, stream, rule or bridge receives the topic. */

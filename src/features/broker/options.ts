@@ -41,13 +41,21 @@ export const brokerLimits = fields({
    * and -1 mean no limit.
    */
   sessionsMax: orNoLimit(count({ defaultValue: 100_000, min: -1 })),
-  /** Assigns an id to a client that connects without one. With `false` such a client is refused, so that every session has a recognizable name. */
+  /**
+   * Assigns an id to a client that connects without one. With `false` such a client is refused, so that every session
+   * has a recognizable name.
+   */
   assignClientIds: boolean({ defaultValue: true }),
   /** Maximum time that a session is kept after its client disconnects. 0 keeps none, and -1 means no limit. */
   sessionExpiryMaxMs: orNoLimit(duration({ defaultValue: '7d', min: -1 }), { highest: foreverMs, keepsZero: true }),
-  /** Maximum number of subscriptions per session. Home Assistant needs up to three for each entity. 0 and -1 mean no limit. */
+  /**
+   * Maximum number of subscriptions per session. Home Assistant needs up to three for each entity. 0 and -1 mean no
+   * limit.
+   */
   subscriptionsMax: orNoLimit(count({ defaultValue: 20_000, min: -1 })),
-  /** Maximum number of unacknowledged messages in each direction. MQTT calls it Receive Maximum. 0 and -1 mean no limit. */
+  /**
+   * Maximum number of unacknowledged messages in each direction. MQTT calls it Receive Maximum. 0 and -1 mean no limit.
+   */
   inFlightMax: orNoLimit(count({ defaultValue: 64, max: 32_767, min: -1 })),
   /** Maximum number of queued messages per client. 0 and -1 mean no limit. */
   queueMax: orNoLimit(count({ defaultValue: 1000, min: -1 })),
@@ -65,14 +73,20 @@ export const brokerLimits = fields({
   retainedBytesMax: orNoLimit(size({ defaultValue: '256MiB', min: -1 })),
   /** With `false`, a client that sends a retained message is disconnected, and one with a retained will is refused. */
   retainAvailable: boolean({ defaultValue: true }),
-  /** Maximum QoS. Subscriptions are downgraded to it. A client that publishes above it is disconnected, and one with such a will is refused. */
+  /**
+   * Maximum QoS. Subscriptions are downgraded to it. A client that publishes above it is disconnected, and one with
+   * such a will is refused.
+   */
   qosMax: choice([0, 1, 2], { defaultValue: 2 }),
   /**
    * Largest payload of a message or a will. A larger message is refused, and its client stays connected. 0 and -1 mean
    * that only `packetMax` applies.
    */
   payloadBytesMax: orNoLimit(size({ defaultValue: 0, min: -1 })),
-  /** What happens if a client may not publish on the topic of its will: the client is refused, or the will is dropped and logged. */
+  /**
+   * What happens if a client may not publish on the topic of its will: the client is refused, or the will is dropped
+   * and logged.
+   */
   forbiddenWill: choice(['refuse', 'drop'], { defaultValue: 'refuse' }),
   /**
    * Enables delayed publishing: a client's message on `$delayed/{seconds}/{topic}` is published to that topic later.
@@ -149,9 +163,15 @@ export const brokerLimits = fields({
    * consume it. With the node option `copies`, it always waits for streams, bridges and rules.
    */
   confirm: choice(['delivered', 'handled'], { defaultValue: 'delivered' }),
-  /** With `confirm: handled`: how long an MQTT 3.1.1 message stays unacknowledged while a handler fails on it or it cannot be retained. It is then discarded and logged. */
+  /**
+   * With `confirm: handled`: how long an MQTT 3.1.1 message stays unacknowledged while a handler fails on it or it
+   * cannot be retained. It is then discarded and logged.
+   */
   resendMaxMs: duration({ defaultValue: '10m', min: 0 }),
-  /** Time that a shutdown may take to move the clients to other nodes. A large fleet needs 20 s or more, if the process manager waits that long. */
+  /**
+   * Time that a shutdown may take to move the clients to other nodes. A large fleet needs 20 s or more, if the process
+   * manager waits that long.
+   */
   moveClientsMs: duration({ defaultValue: '2s', max: '1m' }),
 });
 
@@ -191,7 +211,10 @@ export const mqttListenerFields = fields({
    * @defaultValue those of the broker
    */
   logins: list(loginField, { expected: "a list, such as [{ kind: 'accounts' }]" }),
-  /** Accepts clients without a user name in addition to this listener's `logins`. Without `logins`, it accepts every client. */
+  /**
+   * Accepts clients without a user name in addition to this listener's `logins`. Without `logins`, it accepts every
+   * client.
+   */
   allowAnonymous: boolean(),
   /**
    * The ACL file of this listener. If this or `authorizer` is set, neither the broker's ACL file nor its authorizer
@@ -284,9 +307,14 @@ export interface MqttBrokerOptions extends Given<typeof mqttBrokerFields> {}
 
 /** Limits of the listener of an MQTT gateway. They apply to each connection unless stated otherwise. */
 export const mqttGatewayLimits = fields({
-  /** Maximum number of open connections. At the limit, a new connection replaces an unauthenticated one or is closed. */
+  /**
+   * Maximum number of open connections. At the limit, a new connection replaces an unauthenticated one or is closed.
+   */
   clientsMax: count({ defaultValue: 20_000 }),
-  /** Maximum number of connections in the CONNECT phase. Four times as many can wait in a queue; beyond that, the oldest silent one is closed. */
+  /**
+   * Maximum number of connections in the CONNECT phase. Four times as many can wait in a queue; beyond that, the oldest
+   * silent one is closed.
+   */
   connectingMax: count({ defaultValue: 1024 }),
   /** Timeout for CONNECT and authentication, and also for the wait in the queue before them. */
   connectTimeoutMs: duration({ defaultValue: '10s' }),
@@ -320,8 +348,8 @@ export const mqttGatewayFields = fields({
   /** `host:port` to listen on. Port 0 picks any free port. */
   listen: text({ defaultValue: '127.0.0.1:1883', expected: "host:port, such as '127.0.0.1:1883'" }),
   /**
-   * Decides which clients may connect and which devices each of them may speak for. Without this hook every client may speak for every
-   * device, so the listener then accepts only loopback addresses, unless `insecure` is true.
+   * Decides which clients may connect and which devices each of them may speak for. Without this hook every client may
+   * speak for every device, so the listener then accepts only loopback addresses, unless `insecure` is true.
    */
   authenticate: callback<Authenticate>(),
   /** Allows a listener without `authenticate` on addresses that other machines can reach. */

@@ -289,8 +289,8 @@ export class SessionEntry implements ConnectionRef, LastTopic {
       session.deliver(new Delivery(message, terms.qos, terms), clock.now());
       return;
     }
-    // `forwardedToSlotCount` counts the messages sent to the slot this way, for backpressure. The first one starts the polling
-    // that reduces the count again.
+    // `forwardedToSlotCount` counts the messages sent to the slot this way, for backpressure. The first one starts the
+    // polling that reduces the count again.
     session.forwardedToSlotCount += 1;
     const command = { kind: 'give', clientId, terms, message: cluster.toBytes(message), job: undefined } as const;
     cluster.outbox.post([cluster.slotOf(clientId)], command);
@@ -430,8 +430,8 @@ export class SessionEntry implements ConnectionRef, LastTopic {
 
 const spaceCheckMs = 100;
 /**
- * Upper bound of the queue length that `#awaitShortQueue` treats as short. A queue without a length limit may still have a
- * size limit.
+ * Upper bound of the queue length that `#awaitShortQueue` treats as short. A queue without a length limit may still
+ * have a size limit.
  */
 const shortQueueMax = 1000;
 /** Maximum payload of a delayed message, so that it fits into one write of its slot with its envelope. */

@@ -14,8 +14,8 @@ import { runningBrokersOf } from './running-brokers.js';
  * Returns the broker's contribution to the search for the data of tenants, by which a tenant's storage is measured and
  * its data is deleted with it. The broker has sessions with their wills and queues, and retained and delayed messages.
  *
- * Each item is reported with its tenant and a function that removes it. `search.reportLocal` is for an item that only this node
- * reports, and `search.reportShared` for one that several nodes may report.
+ * Each item is reported with its tenant and a function that removes it. `search.reportLocal` is for an item that only
+ * this node reports, and `search.reportShared` for one that several nodes may report.
  */
 export function createExtension(host: FeatureHost): TenantPart {
   return async (search) => {

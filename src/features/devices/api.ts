@@ -15,7 +15,10 @@ import type { WantOptions, WantedState } from './api/desired-state.js';
 
 export type { WantOptions, WantedState } from './api/desired-state.js';
 
-/** The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives `invalid-value`. */
+/**
+ * The devices of the whole cluster. A device is named `product/id`, or by both parts. A wrong name gives
+ * `invalid-value`.
+ */
 export interface Devices extends SecretRotations {
   /** State and directory entry. A device that nobody has seen is `unknown`. */
   get(device: DeviceName): Promise<DeviceInfo>;
@@ -55,7 +58,10 @@ export interface Devices extends SecretRotations {
   ): Promise<boolean>;
   /** Disconnects a device. Returns false if it was not online. */
   kick(device: DeviceName): Promise<boolean>;
-  /** Sends a command; do not change its input until it has ended. If it fails, `details.reason` of the error is a `DeviceCommandFailure`. */
+  /**
+   * Sends a command; do not change its input until it has ended. If it fails, `details.reason` of the error is a
+   * `DeviceCommandFailure`.
+   */
   command(
     device: DeviceName,
     name: string,
@@ -104,7 +110,10 @@ export interface Devices extends SecretRotations {
    * device.
    */
   wanted(target?: string): Promise<readonly WantedValues[]>;
-  /** A hook for listeners. The user name is `product/id`, and the password is the device's secret `password`. With `isToken`, the password is its secret `accessToken`. */
+  /**
+   * A hook for listeners. The user name is `product/id`, and the password is the device's secret `password`. With
+   * `isToken`, the password is its secret `accessToken`.
+   */
   readonly authenticate: Authenticate;
 }
 
@@ -202,7 +211,10 @@ export interface DeviceFilter {
 
 /** A query for one page of devices. */
 export interface DeviceQuery extends DeviceFilter {
-  /** `disconnected` selects the devices that are `offline`, or `silent` without a connection, as after a power cut. `refused` selects those with that field, also unknown ones. */
+  /**
+   * `disconnected` selects the devices that are `offline`, or `silent` without a connection, as after a power cut.
+   * `refused` selects those with that field, also unknown ones.
+   */
   readonly state?: DeviceState | 'disconnected' | 'refused';
   /** A part of the name or of the display name, in any letter case. */
   readonly search?: string;

@@ -3,9 +3,9 @@ import { declareCounter, declareGauge } from '../../io/metrics/declared-metric.j
 /** The metrics of the device directory and of products. */
 export const deviceMetrics = {
   /**
-   * For the [state of devices](../guide/device-state.md): `changed`, `node-lost`, `repaired` (a record was wrong or lost), `retried`, `dropped`
-   * (above a limit, or a reply without a command), `refused`, `registered`, `kept`, `forgotten`, `wanted-written` (attempts to send [desired
-   * values](../guide/wanted-state.md)), `wanted-refused`.
+   * For the [state of devices](../guide/device-state.md): `changed`, `node-lost`, `repaired` (a record was wrong or
+   * lost), `retried`, `dropped` (above a limit, or a reply without a command), `refused`, `registered`, `kept`,
+   * `forgotten`, `wanted-written` (attempts to send [desired values](../guide/wanted-state.md)), `wanted-refused`.
    */
   events: declareCounter<'event'>('scalebus_devices_events_total', 'Device directory activity, by event'),
   wantedWaiting: declareGauge(

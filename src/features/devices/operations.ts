@@ -3,7 +3,8 @@
  *
  * The fields of an operation:
  * - `right`: the permission that it needs.
- * - `wire`: the RPC method of the directory. Its `findSupportingNodes` selects the nodes that support a request during an upgrade.
+ * - `wire`: the RPC method of the directory. Its `findSupportingNodes` selects the nodes that support a request during
+ *   an upgrade.
  * - `http`, `cli`: its route and its command. `commands` names hand-written commands that do the same, and `differs`
  *   notes how the route differs from them.
  * - `send`: converts the input to that of the method. `handleHttp` replaces the whole default HTTP handler.
@@ -11,8 +12,8 @@
  * - `tenants`: translates between a tenant's own names and the cluster-wide ones.
  * - `audit`, `recorded`: which inputs go to the audit log, and how.
  *
- * The scope (`withCallerScope`) lists the devices that the caller's account may use. In a command, `work` is the context
- * through which it calls the cluster and prints.
+ * The scope (`withCallerScope`) lists the devices that the caller's account may use. In a command, `work` is the
+ * context through which it calls the cluster and prints.
  */
 import { call, stream } from '../../cluster/rpc/contract.js';
 import { timeToText } from '../../base/date-text.js';

@@ -130,8 +130,8 @@ export class StoredPlan {
   }
 
   /**
-   * Stores the plan. `decidedStreams` are the streams that the hub has decided on: it does not collect those that are missing
-   * from `states`. If that list is empty, as after a restart, the previous decisions stay. Throws like
+   * Stores the plan. `decidedStreams` are the streams that the hub has decided on: it does not collect those that are
+   * missing from `states`. If that list is empty, as after a restart, the previous decisions stay. Throws like
    * `StateTable.put`.
    */
   save(states: readonly SentStreamState[], decidedStreams: readonly OfferedStream[]): void {

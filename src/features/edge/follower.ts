@@ -30,8 +30,8 @@ export interface FollowedSource {
    */
   find(): Promise<FoundLog>;
   /**
-   * Reads the stored records from a sequence on, and then new ones. Fails unless `generation` is still the newest generation
-   * of the log.
+   * Reads the stored records from a sequence on, and then new ones. Fails unless `generation` is still the newest
+   * generation of the log.
    */
   read(generation: string, from: number): ChunkSource;
   /** Reports that the target has stored all records before this sequence, so the source need not retain them for it. */

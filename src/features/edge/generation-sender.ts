@@ -28,7 +28,9 @@ export class GenerationSender {
   /** The id of the generation. */
   readonly generation: string;
   readonly #parts: GenerationSenderParts;
-  /** Limits the bytes in flight: `reserve` waits for room for a chunk, and `acknowledge` frees the acknowledged ones. */
+  /**
+   * Limits the bytes in flight: `reserve` waits for room for a chunk, and `acknowledge` frees the acknowledged ones.
+   */
   readonly #window = new SendWindow();
   #failure: ClusterError | undefined;
   #isClosed = false;

@@ -48,7 +48,10 @@ export const edgeFields = fields({
   bytesPerSecond: size({ min: 1000 }),
 });
 
-/** Makes this node an edge of another cluster. For a whole cluster, pass the same options, with `name`, to each node with a data directory. */
+/**
+ * Makes this node an edge of another cluster. For a whole cluster, pass the same options, with `name`, to each node
+ * with a data directory.
+ */
 export interface EdgeOptions extends Given<typeof edgeFields> {}
 
 /** The `edge` option with its defaults applied. */

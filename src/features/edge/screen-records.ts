@@ -176,8 +176,8 @@ class RecordFilter {
   }
 
   /**
-   * Rewrites a batch without its dropped records and system headers, and appends the result to `output`. The records of a
-   * batch must have consecutive sequences, so the batch is split wherever a record is missing.
+   * Rewrites a batch without its dropped records and system headers, and appends the result to `output`. The records of
+   * a batch must have consecutive sequences, so the batch is split wherever a record is missing.
    */
   clean(batch: RecordBatch, errors: ReadonlyMap<number, string> | undefined, output: LogBatch[]): void {
     const writer = new RecordWriter(batch.body.length);

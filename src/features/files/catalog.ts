@@ -155,7 +155,10 @@ export class Catalog {
     return unused === undefined ? [] : [toGarbage(unused, revision)];
   }
 
-  /** Marks the content of a file or an upload for deletion. Resolves with `undefined` if its entry has changed meanwhile. */
+  /**
+   * Marks the content of a file or an upload for deletion. Resolves with `undefined` if its entry has changed
+   * meanwhile.
+   */
   async discard(entry: StoredFile | PendingContent): Promise<PendingContent | undefined> {
     // Only a pending entry has `keepMs`, and it is overwritten in place. A file has its own key, which is deleted.
     const writes = [putPending(toGarbage(entry, 0))];

@@ -13,7 +13,10 @@ import { finishTimeoutMs, wires } from './wires.js';
 /** Settings of the operations that read (`view`) and change (`manage`) files. `right` is the required permission. */
 const view = { right: ['view', 'files'], hasStrictQuery: true } as const;
 const manage = { right: ['manage', 'files'], hasStrictQuery: true, audit: ['name'] } as const;
-/** Adapt a call for a tenant: both add its prefix to the file name, and `tenantCallWithFile` also removes it from the result. */
+/**
+ * Adapt a call for a tenant: both add its prefix to the file name, and `tenantCallWithFile` also removes it from the
+ * result.
+ */
 const tenantCallWithFile = { input: toClusterFile, output: findOwnFile };
 const tenantCall = { input: toClusterFile, output: unchanged };
 /** Call options with a timeout that is longer than a stream failover. */

@@ -56,8 +56,8 @@ export async function upload(
 }
 
 /**
- * Sends the source, and returns its size and hash. The first `storedBytes` bytes of a resumed upload are read but not sent,
- * because the cluster already has them.
+ * Sends the source, and returns its size and hash. The first `storedBytes` bytes of a resumed upload are read but not
+ * sent, because the cluster already has them.
  */
 async function send(
   caller: FilesCaller & { readonly writeBytes?: number },

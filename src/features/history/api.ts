@@ -104,7 +104,10 @@ export interface HistoryQuery extends HistorySelection {
   readonly by?: 'device' | 'all' | `label:${string}`;
   /** What a period without readings gets. @defaultValue 'empty', which is `null` */
   readonly fill?: HistoryFill;
-  /** The value whose time `hoursInState` counts. It is compared as a string. By default, `true` and all numbers but 0 count. */
+  /**
+   * The value whose time `hoursInState` counts. It is compared as a string. By default, `true` and all numbers but 0
+   * count.
+   */
   readonly state?: string | number | boolean;
 }
 

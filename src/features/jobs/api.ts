@@ -40,13 +40,16 @@ export interface JobRun<Input = unknown> {
  */
 export interface ActiveJobRun<Input = unknown> extends JobRun<Input> {
   /**
-   * Shows a value of up to 16 KiB of JSON as `progress` in the status. Resolves when this value or a later one is stored, or the attempt is over. It
-   * never rejects, so you need not await it. Throws `invalid-value` and `too-large`.
+   * Shows a value of up to 16 KiB of JSON as `progress` in the status. Resolves when this value or a later one is
+   * stored, or the attempt is over. It never rejects, so you need not await it. Throws `invalid-value` and `too-large`.
    */
   readonly progress: (value: unknown) => Promise<void>;
 }
 
-/** An attempt that this node runs on behalf of a worker in another process. Both methods abort `signal`, and the handler must then return. */
+/**
+ * An attempt that this node runs on behalf of a worker in another process. Both methods abort `signal`, and the handler
+ * must then return.
+ */
 export interface ProxyRun extends ActiveJobRun {
   /** Returns a run that no worker has received. This does not count as an attempt. */
   handBack(): void;
@@ -133,13 +136,21 @@ export interface JobSummary {
 
 /** A job that this node runs. */
 export interface DefinedJob {
-  /** Takes no more runs. Runs that do not end within the node's `drainMs` are aborted and move to another node. Idempotent. */
+  /**
+   * Takes no more runs. Runs that do not end within the node's `drainMs` are aborted and move to another node.
+   * Idempotent.
+   */
   stop(): Promise<void>;
 }
 
-/** Work that runs on one node at a time, and on another one if that node dies. Calls reject like those of the registry. */
+/**
+ * Work that runs on one node at a time, and on another one if that node dies. Calls reject like those of the registry.
+ */
 export interface Jobs {
-  /** Lets this node run a job. It also resolves during an outage of the registry. Rejects with `invalid-options` and `in-use`. */
+  /**
+   * Lets this node run a job. It also resolves during an outage of the registry. Rejects with `invalid-options` and
+   * `in-use`.
+   */
   define<Parsed, Returned>(
     job: string | JobContract<unknown, unknown, Parsed, Returned>,
     options: JobOptions,
@@ -152,8 +163,8 @@ export interface Jobs {
     run: { handle(run: ActiveJobRun<Input>): unknown }['handle'],
   ): Promise<DefinedJob>;
   /**
-   * Stores a run. Resolves with `false` if the id is known already, so it is safe to repeat. Rejects with `overloaded` if too many runs wait,
-   * and with `invalid-value` if the schema refuses the input.
+   * Stores a run. Resolves with `false` if the id is known already, so it is safe to repeat. Rejects with `overloaded`
+   * if too many runs wait, and with `invalid-value` if the schema refuses the input.
    */
   start<Input>(
     job: string | JobContract<Input, unknown, unknown>,
@@ -162,8 +173,8 @@ export interface Jobs {
   /** Stores a run of a job that is given by its name alone. */
   start(name: string, run: JobStart): Promise<boolean>;
   /**
-   * Like `start` for each run, in this order, but with few writes. If one run is invalid, none is stored. After any other error some may be
-   * stored, and it is safe to repeat the call.
+   * Like `start` for each run, in this order, but with few writes. If one run is invalid, none is stored. After any
+   * other error some may be stored, and it is safe to repeat the call.
    */
   startMany<Input>(
     job: string | JobContract<Input, unknown, unknown>,

@@ -39,7 +39,8 @@ export interface JobContract<Input = unknown, Result = unknown, Parsed = Input, 
 const schemaNames = new Set(['input', 'output']);
 
 /**
- * Gives a job its types. Every method of `node.jobs` takes the result in place of a name. Throws `invalid-value` or `invalid-options`.
+ * Gives a job its types. Every method of `node.jobs` takes the result in place of a name. Throws `invalid-value` or
+ * `invalid-options`.
  *
  * @example
  * const invoice = defineJob('invoice', { input: z.object({ cents: z.number() }), output: z.string() });

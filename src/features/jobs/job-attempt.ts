@@ -69,8 +69,8 @@ type Outcome = RunRecord | EndedRecord;
  * One attempt of a run. `JobWorker` creates it for each claim, and it runs in two phases:
  * 1. `#execute` calls the handler, and returns the next record of the run: done, failed, or waiting for another
  *    attempt.
- * 2. `#storeOutcome` writes that record by compare-and-set on the claim's token, and retries while the registry session is
- *    valid.
+ * 2. `#storeOutcome` writes that record by compare-and-set on the claim's token, and retries while the registry session
+ *    is valid.
  *
  * The attempt *holds* the run until it is aborted, the session becomes invalid, or phase 2 begins. Whatever a handler
  * returns or throws after that is ignored, because its work may be incomplete. The run is then put back as a handover,

@@ -247,7 +247,10 @@ export class NodeJobs implements Jobs {
     }
   }
 
-  /** Takes no new runs, and resolves when the running handlers have ended. It aborts none, and has no deadline. Never rejects. */
+  /**
+   * Takes no new runs, and resolves when the running handlers have ended. It aborts none, and has no deadline. Never
+   * rejects.
+   */
   async drain(): Promise<void> {
     await Promise.all(Array.from(this.#workers.values(), (worker) => worker.drain()));
   }

@@ -6,7 +6,10 @@ import type { Duration } from '../../config/units.js';
  * Keyed objects: for each type and key, one object in the cluster. Its state is stored on two nodes and moves with it.
  */
 export interface KeyedObjects {
-  /** Lets this node own objects of a type. While versions of a program differ, each object follows the definition of its owner. Rejects with `invalid-options` or `in-use`. */
+  /**
+   * Lets this node own objects of a type. While versions of a program differ, each object follows the definition of its
+   * owner. Rejects with `invalid-options` or `in-use`.
+   */
   define<
     State,
     Methods extends ObjectMethods<State>,
@@ -19,7 +22,10 @@ export interface KeyedObjects {
   define<State, Methods, Reads, Schemas extends ObjectSchemas = NoMethods>(
     type: ObjectType<State, Methods, Reads, Schemas>,
   ): Promise<ObjectType<State, Methods, Reads, Schemas>>;
-  /** The methods of one object, wherever it is. It sends nothing, and this node need not define the type. A key has 1 to 4,000 bytes. */
+  /**
+   * The methods of one object, wherever it is. It sends nothing, and this node need not define the type. A key has 1 to
+   * 4,000 bytes.
+   */
   get<Type extends NamedType = NamedType>(type: Type | string, key: string): ObjectClient<Type>;
   /** Which node owns an object, as far as this node knows, and why. */
   explain(type: NamedType | string, key: string): Promise<KeyPlacement>;
@@ -44,7 +50,10 @@ export interface ObjectType<
 export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas> {
   /** The state of a new object, or a function that returns it. */
   readonly state: State | ((key: string) => State);
-  /** The methods by name, which may change the object. The caller gets the result when the change is confirmed. If a method throws, its changes are undone. */
+  /**
+   * The methods by name, which may change the object. The caller gets the result when the change is confirmed. If a
+   * method throws, its changes are undone.
+   */
   readonly methods: Methods & ObjectMethods<State>;
   /** Methods that change nothing. They are faster, and store no new object. */
   readonly reads?: Reads & ObjectReads<State>;
@@ -66,7 +75,8 @@ export interface ObjectDefinition<State, Methods, Reads, Schemas = ObjectSchemas
   /** Nodes that have each object, the owner included. @defaultValue the option `copies` of the node, else 2 */
   readonly copies?: 1 | 2 | 3;
   /**
-   * An object never has two owners, and stops in a half without a majority. It needs a registry and two nodes. A change counts when all nodes have it.
+   * An object never has two owners, and stops in a half without a majority. It needs a registry and two nodes. A change
+   * counts when all nodes have it.
    * @defaultValue false; on a node with the option `copies` true, unless the type has `merge`, `copies: 1` or `stored: false`
    */
   readonly strict?: boolean;

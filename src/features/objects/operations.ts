@@ -21,8 +21,8 @@ const address = { type: required('the type'), key: required('the key of the obje
 
 /**
  * The operations on keyed objects, for the command line and the HTTP API. `wire` is the RPC method of an operation,
- * `right` the permission that it needs, and `handleHttp` its HTTP handler. In a command, `work` is the CLI's connection to
- * the cluster.
+ * `right` the permission that it needs, and `handleHttp` its HTTP handler. In a command, `work` is the CLI's connection
+ * to the cluster.
  */
 export const operations = [
   defineGroup('objects', 'inspect and call keyed objects'),

@@ -67,7 +67,10 @@ export function afterRun(
   return withCall(calls, { ...call, failures: 0, atMs: atMs + (Math.floor((nowMs - atMs) / everyMs) + 1) * everyMs });
 }
 
-/** The list after a reminder has failed: it runs again after a second, then after twice as long each time, up to a minute. */
+/**
+ * The list after a reminder has failed: it runs again after a second, then after twice as long each time, up to a
+ * minute.
+ */
 export function afterFailure(
   calls: readonly ScheduledCall[],
   call: ScheduledCall,

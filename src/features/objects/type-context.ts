@@ -12,7 +12,8 @@ export interface ObjectMethod {
   /** The original function, by which a timer or reminder can identify the method. */
   readonly original: unknown;
   /**
-   * Calls the method. `isScheduled` is true if a timer or a reminder has made the call, which then bypasses the schemas.
+   * Calls the method. `isScheduled` is true if a timer or a reminder has made the call, which then bypasses the
+   * schemas.
    */
   readonly run: (object: KeyedObject<unknown> & { readonly isScheduled: boolean }, input: unknown) => unknown;
 }

@@ -38,8 +38,8 @@ const manage = { right: ['manage', 'cluster'] } as const;
  * - `relay`: the handler for a user who calls the RPC method (`wire`) directly, as the command line does.
  * - `audit`: the input fields that go into the audit log. `at` is not an input, but the node that was called.
  * - `recorded`: options for the audit log. `isBare` means that the RPC input is a plain string and not an object.
- * - `differs` and `whyNoEndpoint`: text for the reference manual. They say how the HTTP endpoint differs from the command,
- *   and why a command has no endpoint.
+ * - `differs` and `whyNoEndpoint`: text for the reference manual. They say how the HTTP endpoint differs from the
+ *   command, and why a command has no endpoint.
  */
 export const operations = [
   defineOperation({

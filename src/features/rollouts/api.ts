@@ -6,7 +6,9 @@ import type { RolloutDeviceState, RolloutState } from './api/rollout-states.js';
 
 export type { RolloutDeviceState, RolloutState } from './api/rollout-states.js';
 
-/** The firmware rollouts of the cluster. A document of the kind `rollout` starts one. An unknown name gives `not-found`. */
+/**
+ * The firmware rollouts of the cluster. A document of the kind `rollout` starts one. An unknown name gives `not-found`.
+ */
 export interface Rollouts {
   /** All rollouts, sorted by name. */
   list(): Promise<readonly RolloutStatus[]>;
@@ -33,7 +35,9 @@ export interface Rollouts {
       readonly device?: string;
     },
   ): Promise<RolloutStatus>;
-  /** The status, and then each change, at most twice a second. It ends when the rollout is done, halted or cancelled. */
+  /**
+   * The status, and then each change, at most twice a second. It ends when the rollout is done, halted or cancelled.
+   */
   watch(
     name: string,
     options?: {

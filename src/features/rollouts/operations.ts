@@ -3,8 +3,9 @@
  * one device to update.
  *
  * In an operation, `wire` is a method of the rollout service, and `right` the required permission (`members` admits
- * only nodes). `handleHttp` handles the HTTP request, and `relay` a direct call of the method. Both add the caller's device
- * scope, the devices that its role permits. `tenants` translates between a tenant's names and cluster-wide names.
+ * only nodes). `handleHttp` handles the HTTP request, and `relay` a direct call of the method. Both add the caller's
+ * device scope, the devices that its role permits. `tenants` translates between a tenant's names and cluster-wide
+ * names.
  */
 import { choice, fields } from '../../config/kinds.js';
 import { ClusterError } from '../../base/errors.js';

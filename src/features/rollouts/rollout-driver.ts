@@ -47,9 +47,9 @@ export interface RolloutDriverDeps {
   /** Returns the name of a newer rollout that has a row for the device. */
   readonly findNewerWithRow: (rollout: RolloutDriver, device: string) => string | undefined;
   /**
-   * Returns the name of a newer rollout whose filter selects the device. `findNewerWithRow` is not enough: a newer rollout
-   * that is done no longer lists devices, so it has no row for a device that was added later. That device must still
-   * not get this rollout's older firmware.
+   * Returns the name of a newer rollout whose filter selects the device. `findNewerWithRow` is not enough: a newer
+   * rollout that is done no longer lists devices, so it has no row for a device that was added later. That device must
+   * still not get this rollout's older firmware.
    */
   readonly findNewerRollout: (rollout: RolloutDriver, info: DeviceInfo) => string | undefined;
   /** Returns true if any rollout of the product has an open order for the device. */
@@ -69,9 +69,9 @@ const pullWaitMs = 2000;
  * calls `list` when `isListDue`, to reconcile the rows with the device directory. Connection changes and firmware
  * events arrive from the bus and go directly to the machine.
  *
- * The state of the rollout is in the machine. Every check that the machine requests ends with `onChecked`, and every order
- * with `onSent`, also after a failure. An order is sent only while this node is the leader. While the rollout's tenant
- * is suspended or being removed, `step` starts no checks and extends the deadlines.
+ * The state of the rollout is in the machine. Every check that the machine requests ends with `onChecked`, and every
+ * order with `onSent`, also after a failure. An order is sent only while this node is the leader. While the rollout's
+ * tenant is suspended or being removed, `step` starts no checks and extends the deadlines.
  */
 export class RolloutDriver {
   readonly machine: RolloutMachine;

@@ -7,9 +7,10 @@ import type { RuleServices } from './api/rule-services.js';
 export type { RuleFunctions, RuleMessage, RuleValue } from '../../expression/api.js';
 
 /**
- * A running step of a rule. It takes a message and calls `output` for each message that continues to the next steps. It MUST NOT call `output`
- * after it has returned or, if it returned a promise, after that promise has settled. An error ends this message only, and the rule counts
- * it. Each running rule has its own steps, and they get no message after the rule has stopped.
+ * A running step of a rule. It takes a message and calls `output` for each message that continues to the next steps. It
+ * MUST NOT call `output` after it has returned or, if it returned a promise, after that promise has settled. An error
+ * ends this message only, and the rule counts it. Each running rule has its own steps, and they get no message after
+ * the rule has stopped.
  */
 export interface RuleNode {
   /** A name for the step, of lower-case letters and `-`. */
@@ -18,7 +19,8 @@ export interface RuleNode {
 }
 
 /**
- * One kind of step. Its name in the table of steps is its field in rule files. `defineRuleStep` gives `settings` its type.
+ * One kind of step. Its name in the table of steps is its field in rule files. `defineRuleStep` gives `settings` its
+ * type.
  *
  * @example
  * const steps = {
@@ -32,7 +34,8 @@ export interface RuleNode {
  */
 export interface RuleStep<Settings = unknown> {
   /**
-   * A `filter` decides which messages pass. An `action` gets each message that passed all filters; all actions of a rule get the same message.
+   * A `filter` decides which messages pass. An `action` gets each message that passed all filters; all actions of a
+   * rule get the same message.
    * @defaultValue 'action'
    */
   readonly role?: 'filter' | 'action';

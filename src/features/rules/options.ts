@@ -149,7 +149,10 @@ export const notifyFields = fields(
     body: value(),
     /** Headers for the webhook, by name. Their values may contain secrets and `{expressions}`. */
     headers: map(headerField),
-    /** Sends at most one message per key in this interval. The latest message about an alarm is sent when the interval ends. */
+    /**
+     * Sends at most one message per key in this interval. The latest message about an alarm is sent when the interval
+     * ends.
+     */
     every: time('the least time between two messages, such as 15m'),
     /**
      * The key by which `every` throttles messages.
@@ -334,7 +337,10 @@ export const totalResultFields = fields(
 /** The field `total`. */
 export const totalFields = fields(
   {
-    /** The results by name. Each is `sum`, `avg`, `min`, `max` or `count` with the path of a property, such as `{ sum: watts }`. */
+    /**
+     * The results by name. Each is `sum`, `avg`, `min`, `max` or `count` with the path of a property, such as `{ sum:
+     * watts }`.
+     */
     properties: required(
       map(totalResultFields, { expected: 'names with their totals, such as watts: { sum: watts }' }),
     ),

@@ -10,8 +10,8 @@ import { isAtLimit } from '../../state/streams/api/engine.js';
 import { joinRetries, type RetrySlot, type StepTarget } from './step-retries.js';
 
 /**
- * The property of a message that holds its `OutputTracker`. Steps copy messages with all their properties, so it reaches
- * every step.
+ * The property of a message that holds its `OutputTracker`. Steps copy messages with all their properties, so it
+ * reaches every step.
  */
 const outputsKey = Symbol('kept outputs');
 

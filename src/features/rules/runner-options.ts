@@ -39,9 +39,15 @@ export interface RuleRunnerDeps {
 
 /** How rules run. */
 export const runnerFields = fields({
-  /** Maximum number of keys per rule on this node. Beyond it, the least recently used key is evicted, unless it has a timer or an alarm. */
+  /**
+   * Maximum number of keys per rule on this node. Beyond it, the least recently used key is evicted, unless it has a
+   * timer or an alarm.
+   */
   keysMax: count({ defaultValue: 100_000 }),
-  /** Maximum number of events that one rule handles concurrently. Only steps that wait, such as commands, reach this number. */
+  /**
+   * Maximum number of events that one rule handles concurrently. Only steps that wait, such as commands, reach this
+   * number.
+   */
   concurrencyMax: count({ defaultValue: 256 }),
   /** Maximum number of queued events per rule. Beyond it the oldest ones are dropped and counted as lost. */
   queueMax: count({ defaultValue: 4096 }),

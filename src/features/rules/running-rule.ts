@@ -72,11 +72,12 @@ type YieldedEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | u
  * ## The stages of an event, and where it can wait
  *
  * - Stage 0, the bus: in the subscription, while `concurrencyMax` calls are in progress (plain events only).
- * - Stage 1, `#receive`: in `AttributesQueue`, while its device is read from the directory, if the rule uses attributes such
- *   as labels.
+ * - Stage 1, `#receive`: in `AttributesQueue`, while its device is read from the directory, if the rule uses attributes
+ *   such as labels.
  * - Stage 2, `#schedule`: for a tenant in `TenantQueue`, while the tenant is out of steps or too many actions run
  *   (plain events only). For the operator in `EventGate`, while the work for an earlier event has yielded.
- * - Stage 3, `#completeAttributes`: in `AttributesQueue`, if a version that started during stage 2 reads further attributes.
+ * - Stage 3, `#completeAttributes`: in `AttributesQueue`, if a version that started during stage 2 reads further
+ *   attributes.
  * - Stage 4, `#evaluate`: in `RuleScheduler`, while its own `where` (stateless) or `each` (stateful) has yielded.
  * - Stage 5, `#dispatch`: a stateless rule runs the actions now, or first stores an acknowledged event in
  *   `StoredEvents`, where it passes stages 6 and 8 as its own output. A stateful rule passes the event to `KeyedRule`,

@@ -97,8 +97,8 @@ function toCell(cell: unknown): SheetCell {
 }
 
 /**
- * Converts a sheet to comma-separated CSV, so that an import treats both formats alike. `isValueColumn` marks the columns
- * that hold measured values. In the other columns, such as ids, a number keeps its zero padding.
+ * Converts a sheet to comma-separated CSV, so that an import treats both formats alike. `isValueColumn` marks the
+ * columns that hold measured values. In the other columns, such as ids, a number keeps its zero padding.
  */
 export function sheetToCsv(rows: SheetRows, isValueColumn: readonly boolean[] = []): Uint8Array {
   const quote = (cell: SheetCell, column: number): string => {

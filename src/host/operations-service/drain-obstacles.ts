@@ -18,7 +18,9 @@ export function obstaclesToText({ problems: unsettled, drainingNodes: rivals }: 
   return [...unsettled, ...rivals.map((name) => `${name} is being drained`)].slice(0, 5).join('; ');
 }
 
-/** Queries each of the `instances` of the operations service for reasons why the node `drainedNode` must not stop yet. */
+/**
+ * Queries each of the `instances` of the operations service for reasons why the node `drainedNode` must not stop yet.
+ */
 export async function findDrainObstacles(
   caller: OperationsCaller,
   drainedNode: string,
@@ -59,10 +61,10 @@ export async function findDrainObstacles(
 /**
  * Whether the registry would lose its majority if the drained node stopped.
  *
- * `drainedVoterList` has the voters as the drained node knows them, and `voterLists` has the voters as each responding node
- * knows them. A responding node counts as a voter only if it has the same list, because a removed voter may not know of
- * its removal. A node that returns no list is counted too. `unreachableCount` of the responding voters cannot be
- * reached by other voters, and so cannot vote.
+ * `drainedVoterList` has the voters as the drained node knows them, and `voterLists` has the voters as each responding
+ * node knows them. A responding node counts as a voter only if it has the same list, because a removed voter may not
+ * know of its removal. A node that returns no list is counted too. `unreachableCount` of the responding voters cannot
+ * be reached by other voters, and so cannot vote.
  *
  * Returns false with fewer than three voters, or if the majority is already lost, because waiting would not help.
  */

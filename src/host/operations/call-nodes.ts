@@ -34,9 +34,9 @@ export function requireService(rpc: RpcApi, { name }: BuiltInService): void {
 }
 
 /**
- * Calls a method. For an input that older nodes do not understand, `findSupportingNodes` lists the nodes that do, and the first of
- * them is called unless `options` names a node. The response is not validated, because members are trusted to follow
- * the method's types.
+ * Calls a method. For an input that older nodes do not understand, `findSupportingNodes` lists the nodes that do, and
+ * the first of them is called unless `options` names a node. The response is not validated, because members are trusted
+ * to follow the method's types.
  */
 export function callWire<W extends Wire>(
   rpc: RpcApi,

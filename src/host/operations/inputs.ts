@@ -73,8 +73,8 @@ export function unchecked(field: Field = data({ takesNull: true })): Field {
 }
 
 /**
- * Like `unchecked`, for an object whose `null` fields count as absent. `nestedFields` names the fields that contain further
- * such objects, or lists of them.
+ * Like `unchecked`, for an object whose `null` fields count as absent. `nestedFields` names the fields that contain
+ * further such objects, or lists of them.
  */
 export function uncheckedFields<Value>(...nestedFields: readonly string[]): Field<unknown, Value, 'optional'> {
   return unchecked<Value>(data({ takesNull: true, prepare: (value) => withoutNulls(value, nestedFields) }));

@@ -6,7 +6,9 @@ import { type JsonAffixes, writeJsonToSend } from '../../io/codec/json-writer.js
 import { toJson } from '../../base/plain-json.js';
 import { sleep } from '../../base/time/waiting.js';
 
-/** Sends server-sent events until `end` is cancelled. `send` returns false when the client is slower than the events. */
+/**
+ * Sends server-sent events until `end` is cancelled. `send` returns false when the client is slower than the events.
+ */
 export type SendEvents = (send: (text: string | Uint8Array) => boolean, end: CancelToken) => Promise<void>;
 
 /**

@@ -149,8 +149,8 @@ interface Declaration<Http, S extends Shape, W, Result, Cli> extends OperationIn
 }
 
 /**
- * Makes a declaration fail to compile if the default handler cannot serve it. Without a `wire` it needs `handleHttp`. It
- * needs `send` or `handleHttp` if the method's input differs from that of the endpoint.
+ * Makes a declaration fail to compile if the default handler cannot serve it. Without a `wire` it needs `handleHttp`.
+ * It needs `send` or `handleHttp` if the method's input differs from that of the endpoint.
  */
 type RequiredHandlers<S extends Shape, W, Http> = W extends Wire
   ? ResolvedShape<S> extends WireInput<W>

@@ -2,8 +2,8 @@ import type { ByteWriter } from '../../base/bytes.js';
 import type { Sliced } from '../../base/time/slices.js';
 
 /**
- * Encodes values as bytes and decodes them. Values are data: plain objects, arrays, strings, numbers, bigints, booleans, null, undefined,
- * Date, Map, Set and typed arrays. An implementation may accept more and says so.
+ * Encodes values as bytes and decodes them. Values are data: plain objects, arrays, strings, numbers, bigints,
+ * booleans, null, undefined, Date, Map, Set and typed arrays. An implementation may accept more and says so.
  */
 export interface Codec {
   /** The codec's name on the wire, as a media type: `application/msgpack`. */
@@ -22,9 +22,9 @@ export interface Codec {
 }
 
 /**
- * A codec with a shorter form for lanes, which are long-lived streams between two nodes. What repeats in values, such as the names of
- * fields, is sent once as a definition, and later values refer to it by number. The encoder numbers its definitions from 0, so that a value
- * is encoded only once for all lanes.
+ * A codec with a shorter form for lanes, which are long-lived streams between two nodes. What repeats in values, such
+ * as the names of fields, is sent once as a definition, and later values refer to it by number. The encoder numbers its
+ * definitions from 0, so that a value is encoded only once for all lanes.
  */
 export interface LaneCodec extends Codec {
   /** Names of the newer encodings that this codec can read. Nodes exchange them when a link starts. */
@@ -74,7 +74,10 @@ export const lentBytesMax = 16_896;
 /** The receiving side of a `LaneCodec`. */
 export interface LaneDecoder {
   readonly definitionCount: number;
-  /** Adds the next definition. Returns false when it is malformed or there are too many. The bytes may change after the call. */
+  /**
+   * Adds the next definition. Returns false when it is malformed or there are too many. The bytes may change after the
+   * call.
+   */
   define(bytes: Uint8Array): boolean;
   /** Decodes one value from `start` to `end`, under the same rules as `Codec.decode`. */
   decode(bytes: Uint8Array, start: number, end: number): unknown;

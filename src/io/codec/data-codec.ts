@@ -84,8 +84,8 @@ export function isNameTooLong(name: string): boolean {
 
 /**
  * Throws `invalid-value` if the name of a field has more than `fieldsMax` bytes, or if its object has more than
- * `fieldsMax` fields. `fieldNumber` is the number of fields up to and including this one. For speed, the traversal of a value
- * calls this only if the name is long or that number is high.
+ * `fieldsMax` fields. `fieldNumber` is the number of fields up to and including this one. For speed, the traversal of a
+ * value calls this only if the name is long or that number is high.
  */
 export function checkFieldLimits(name: string, fieldNumber: number): void {
   const isLong = isNameTooLong(name);

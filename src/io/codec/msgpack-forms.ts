@@ -117,7 +117,10 @@ function packBorrowed(packr: Packr, value: unknown, mode = 0): BorrowedBytes {
   }
 }
 
-/** Bytes that stay valid until the next value is packed. `start` and `end` are set when only a part of them is the value. */
+/**
+ * Bytes that stay valid until the next value is packed. `start` and `end` are set when only a part of them is the
+ * value.
+ */
 type BorrowedBytes = Uint8Array & { readonly start?: number; readonly end?: number };
 
 /**

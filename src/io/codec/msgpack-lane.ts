@@ -147,8 +147,8 @@ export class SharedEncoder implements LaneEncoder {
     const writer = this.#reusableBuffer ?? new ByteWriter(blockBytes);
     this.#reusableBuffer = undefined;
     writer.reset();
-    // Unlike `encodeInto`, do not use `writeByteArray`. This method encodes the values of calls, whose byte arrays must each
-    // have their own memory, but the receiver places the arrays from `writeByteArray` in shared blocks.
+    // Unlike `encodeInto`, do not use `writeByteArray`. This method encodes the values of calls, whose byte arrays must
+    // each have their own memory, but the receiver places the arrays from `writeByteArray` in shared blocks.
     if (!this.#tryFastPaths(value, writer)) this.#packInto(value, writer);
     if (writer.length <= lentBytesMax && writer.buffer.length <= retainedBytesMax) this.#reusableBuffer = writer;
     return writer.view();
@@ -438,8 +438,8 @@ const recordThreshold = 2;
 /** Maximum number of key lists whose occurrences are counted. */
 const countedKeyListsMax = 1024;
 /**
- * Maximum number of keys of a numbered record. `recordKeysLengthMax` limits their total length. Larger objects carry their
- * keys each time.
+ * Maximum number of keys of a numbered record. `recordKeysLengthMax` limits their total length. Larger objects carry
+ * their keys each time.
  */
 const recordKeysMax = 128;
 const recordKeysLengthMax = 4096;

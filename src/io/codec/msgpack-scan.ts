@@ -30,7 +30,9 @@ export class MsgpackScanner {
   #inlineRecords: Map<number, number> | undefined;
   #mode: ScanMode = plainMode;
   #heapBytes = 0;
-  /** Limit for the estimate in `#heapBytes`. It is `noLimit` outside of `estimateHeap`, which turns the estimate off. */
+  /**
+   * Limit for the estimate in `#heapBytes`. It is `noLimit` outside of `estimateHeap`, which turns the estimate off.
+   */
   #heapBytesMax = noLimit;
 
   /**
@@ -291,7 +293,10 @@ function isProtoKey(bytes: Uint8Array, start: number): boolean {
   return true;
 }
 
-/** What follows a token of the plain form: a length field, fixed bytes, and then bytes or values for each unit of the length. */
+/**
+ * What follows a token of the plain form: a length field, fixed bytes, and then bytes or values for each unit of the
+ * length.
+ */
 export interface TokenLayout {
   readonly lengthBytes: number;
   /** The length, if the token itself encodes it. */
@@ -318,7 +323,10 @@ export function tokenToLayout(token: number): TokenLayout {
   return { ...empty, lengthBytes, fixedBytes: Number(token >= 0xc7 && token <= 0xc9) };
 }
 
-/** Binary logarithm of the size of the length field. There are three sizes for bin, ext and str, and two for arrays and maps. */
+/**
+ * Binary logarithm of the size of the length field. There are three sizes for bin, ext and str, and two for arrays and
+ * maps.
+ */
 function lengthBytesLog(token: number): number {
   if (token <= 0xc6) return token - 0xc4;
   if (token <= 0xc9) return token - 0xc7;

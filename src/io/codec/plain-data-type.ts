@@ -1,6 +1,7 @@
 /**
- * The type in which `T` arrives if none of its classes is registered: the result of `toJSON`, or else the fields without the methods.
- * The compiler cannot tell the getter of a class from a field. Getters are not sent, so `Omit` them.
+ * The type in which `T` arrives if none of its classes is registered: the result of `toJSON`, or else the fields
+ * without the methods. The compiler cannot tell the getter of a class from a field. Getters are not sent, so `Omit`
+ * them.
  */
 export type PlainData<T> = unknown extends T
   ? T
@@ -18,7 +19,10 @@ export type PlainData<T> = unknown extends T
 
 type Unchanged = string | number | bigint | boolean | null | undefined | void | Date | ArrayBuffer | ArrayBufferView;
 
-/** The compiler resolves an array type lazily, which a recursive type such as that of a JSON column needs. Only tuples are mapped. */
+/**
+ * The compiler resolves an array type lazily, which a recursive type such as that of a JSON column needs. Only tuples
+ * are mapped.
+ */
 type PlainList<T extends readonly unknown[]> = T[number][] extends T
   ? PlainData<T[number]>[]
   : { [Index in keyof T]: PlainData<T[Index]> };

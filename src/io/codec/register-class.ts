@@ -10,7 +10,8 @@ export interface ClassOptions<Instance, Data> {
   /** Returns what is sent for an instance. It may contain other instances. @defaultValue the result of `toJSON`, or else the fields */
   readonly encode?: (instance: Instance) => Data;
   /**
-   * Creates an instance from received data, which nothing has validated. Required for a class with `encode`, `toJSON` or `#private` fields.
+   * Creates an instance from received data, which nothing has validated. Required for a class with `encode`, `toJSON`
+   * or `#private` fields.
    * @defaultValue an object with the prototype of the class and the received fields; the constructor does not run
    */
   readonly decode?: (data: Data) => Instance;
@@ -28,8 +29,9 @@ const byPrototype = new WeakMap<object, RegisteredClass>();
 const optionNames = new Set(['encode', 'decode']);
 
 /**
- * Lets the instances of a class arrive as instances, on all nodes of this process. `name` is sent and stored with them. A process that has not
- * registered it gets plain data. A subclass needs its own registration. Throws `invalid-options`, or `in-use` if another class has the name.
+ * Lets the instances of a class arrive as instances, on all nodes of this process. `name` is sent and stored with them.
+ * A process that has not registered it gets plain data. A subclass needs its own registration. Throws
+ * `invalid-options`, or `in-use` if another class has the name.
  *
  * @example
  * registerClass('Order', Order);

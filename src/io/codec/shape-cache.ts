@@ -61,8 +61,8 @@ export class ShapeCache {
   }
 
   /**
-   * Writes a value at the end of `writer`. Returns false, with nothing written, when no shape fits. MUST NOT be called from a getter of a
-   * value that is being written.
+   * Writes a value at the end of `writer`. Returns false, with nothing written, when no shape fits. MUST NOT be called
+   * from a getter of a value that is being written.
    */
   write(value: unknown, writer: ByteWriter): boolean {
     const last = this.#last;

@@ -9,8 +9,8 @@ import { type ByteReader, ByteWriter } from '../../base/bytes.js';
 import { isWellFormed } from '../../base/text.js';
 
 /**
- * The shape of a plain object: its keys in order, and the type of the value of each. Nested plain objects are part of the shape, so that
- * one number on the wire replaces all keys of an event.
+ * The shape of a plain object: its keys in order, and the type of the value of each. Nested plain objects are part of
+ * the shape, so that one number on the wire replaces all keys of an event.
  */
 export interface ObjectShape {
   readonly keys: readonly string[];

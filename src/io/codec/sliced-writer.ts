@@ -173,8 +173,8 @@ class SlicedWriter {
   }
 
   /**
-   * Writes the items of a container whose header already has `count`. Clears `#isEncodable` if a program has added or removed
-   * items since, because the bytes would be malformed.
+   * Writes the items of a container whose header already has `count`. Clears `#isEncodable` if a program has added or
+   * removed items since, because the bytes would be malformed.
    */
   *#items(items: Iterable<unknown>, count: number): Sliced<void> {
     let left = count;

@@ -26,7 +26,9 @@ export interface Histogram {
 export interface Metrics {
   counter(name: string, help: string, labels?: MetricLabels): Counter;
   gauge(name: string, help: string, labels?: MetricLabels): Gauge;
-  /** `buckets` are the upper limits that fit the values: finite, and in rising order. An implementation may use others. */
+  /**
+   * `buckets` are the upper limits that fit the values: finite, and in rising order. An implementation may use others.
+   */
   histogram(name: string, help: string, labels?: MetricLabels, buckets?: readonly number[]): Histogram;
   /**
    * Optional. Removes a series whose label names something that is gone, such as a peer. Requesting it again starts a

@@ -20,16 +20,16 @@ export class Latency {
   #skipped = 0;
 
   /**
-   * `createHistogram` is called only at the first measurement. A histogram adds many lines to `/metrics`, and most methods of a
-   * node are never called, so they should not get one.
+   * `createHistogram` is called only at the first measurement. A histogram adds many lines to `/metrics`, and most
+   * methods of a node are never called, so they should not get one.
    */
   constructor(createHistogram: () => Histogram) {
     this.#createHistogram = createHistogram;
   }
 
   /**
-   * Starts timing an operation, or returns `undefined` if it is not sampled. `approximateNow` only selects the window, so it
-   * may be a cached time.
+   * Starts timing an operation, or returns `undefined` if it is not sampled. `approximateNow` only selects the window,
+   * so it may be a cached time.
    */
   begin(clock: Clock, approximateNow: MonotonicMs = clock.now()): Timing | undefined {
     if (approximateNow >= this.#windowEndsAt) {

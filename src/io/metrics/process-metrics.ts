@@ -120,7 +120,10 @@ export class ProcessMetrics implements Metrics {
     return metricsToText(this.snapshot());
   }
 
-  /** The value of a counter or gauge, or the number of observations of a histogram. `undefined` if there is no such series. */
+  /**
+   * The value of a counter or gauge, or the number of observations of a histogram. `undefined` if there is no such
+   * series.
+   */
   find(name: string, labels: MetricLabels = {}): number | undefined {
     this.#update();
     const sum = this.#counters.find(name, labels) ?? this.#gauges.find(name, labels);
@@ -145,8 +148,8 @@ export class ProcessMetrics implements Metrics {
   }
 
   /**
-   * Sums the series of a counter or gauge whose labels pass `isIncluded`. Unlike the other readers, it does not refresh the
-   * values first, so the caller MUST run the functions of `updatesOf`.
+   * Sums the series of a counter or gauge whose labels pass `isIncluded`. Unlike the other readers, it does not refresh
+   * the values first, so the caller MUST run the functions of `updatesOf`.
    */
   sum(name: string, isIncluded: (labels: MetricLabels) => boolean): number {
     const series = [...this.#counters.seriesOf(name), ...this.#gauges.seriesOf(name)];

@@ -22,8 +22,8 @@ const rootContext = captureContext();
 
 /**
  * A cheap substitute for a new `AsyncResource`. Before Node.js 24, `enterWith` writes its store into the running
- * resource. An object that inherits from `rootContext` isolates such a store as a new resource would, but triggers no async
- * hooks.
+ * resource. An object that inherits from `rootContext` isolates such a store as a new resource would, but triggers no
+ * async hooks.
  */
 class DerivedContext {
   declare readonly runInAsyncScope: AsyncContext['runInAsyncScope'];

@@ -7,8 +7,8 @@ import { findDatabaseKind } from './database-kind.js';
  * string.
  */
 export const database = converted(secret(), (url) => {
-  // When a file is only validated, its variables are not resolved, and `dummyVariableValue` replaces each. That can be any part of
-  // the URL, so such a URL is accepted.
+  // When a file is only validated, its variables are not resolved, and `dummyVariableValue` replaces each. That can be
+  // any part of the URL, so such a URL is accepted.
   if (findDatabaseKind(url) !== undefined || url.includes(dummyVariableValue)) return url;
   throw new Error('give an address with postgres://, postgresql://, mysql:// or mariadb://, with or without jdbc:');
 });

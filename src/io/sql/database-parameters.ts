@@ -24,8 +24,8 @@ export interface DatabaseParameters {
 }
 
 /**
- * Parses the query of a database URL. `tlsOption` has the TLS settings that the user has configured beside the URL. They
- * override those of the query. If it is given at all, TLS is required, and the certificate is verified by default.
+ * Parses the query of a database URL. `tlsOption` has the TLS settings that the user has configured beside the URL.
+ * They override those of the query. If it is given at all, TLS is required, and the certificate is verified by default.
  */
 export function readDatabaseParameters(query: URLSearchParams, tlsOption?: ClientTls): DatabaseParameters {
   const values = new Map([...query].map(([name, value]) => [normalizeName(name), value]));

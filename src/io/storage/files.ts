@@ -1,9 +1,10 @@
 /**
- * The files of one data directory. The log does all its input and output through it, so that a simulation can tear writes, lose what
- * was not synced, report false success and fill the disk. Paths are relative to the directory, with `/` between names.
+ * The files of one data directory. The log does all its input and output through it, so that a simulation can tear
+ * writes, lose what was not synced, report false success and fill the disk. Paths are relative to the directory, with
+ * `/` between names.
  *
- * Every method rejects with a `ClusterError`: `not-found`, `disk-full` (no space, or a quota), `disk-failed` (anything else that the
- * file system reports; the cause names it).
+ * Every method rejects with a `ClusterError`: `not-found`, `disk-full` (no space, or a quota), `disk-failed` (anything
+ * else that the file system reports; the cause names it).
  */
 export interface Files {
   /**

@@ -30,7 +30,8 @@ export interface Logs {
  * What an acknowledgement means.
  *
  * - `written`: the record survives the end of the process, however it ends.
- * - `interval`: the same, and while the process runs a power failure loses at most what came in the last `syncIntervalMs`.
+ * - `interval`: the same, and while the process runs a power failure loses at most what came in the last
+ *   `syncIntervalMs`.
  * - `synced`: it survives a power failure.
  */
 export type Durability = 'written' | 'interval' | 'synced';
@@ -124,7 +125,8 @@ export interface LogRetention {
   /** Maximum size of the log on disk, including held records. @defaultValue no limit but the disk */
   readonly bytesMax?: number;
   /**
-   * At `bytesMax`, or when the disk is nearly full: `drop-oldest` deletes held records too, and their readers get a gap; `refuse` makes
+   * At `bytesMax`, or when the disk is nearly full: `drop-oldest` deletes held records too, and their readers get a
+   * gap; `refuse` makes
    * `append` throw `disk-full`. @defaultValue 'refuse'
    */
   readonly whenFull?: 'drop-oldest' | 'refuse';
@@ -216,7 +218,10 @@ export interface Log {
    * when all records are stored.
    */
   endFile?(): void;
-  /** Optional. The first sequence in the file that has this record. `trim` deletes only whole files, so after a `trim` up to there every record on the disk can be read. */
+  /**
+   * Optional. The first sequence in the file that has this record. `trim` deletes only whole files, so after a `trim`
+   * up to there every record on the disk can be read.
+   */
   findFileStart?(sequence: number): number | undefined;
   /**
    * Optional. Compacts the log: deletes individual records for which `isNeeded` returns false, and frees their space.

@@ -63,7 +63,9 @@ export interface LogDirectory {
  */
 export class SegmentFiles {
   readonly folder: string;
-  /** Awaited when the file of a segment turns out to be missing. It may create a placeholder; see `createPlaceholders`. */
+  /**
+   * Awaited when the file of a segment turns out to be missing. It may create a placeholder; see `createPlaceholders`.
+   */
   onAbsent: (() => Promise<void>) | undefined;
   readonly #files: Files;
   readonly #logger: Logger;

@@ -22,7 +22,10 @@ export interface StateStore {
   readonly loss?: string | undefined;
   /** Optional. The bytes of its keys and values, and the limit above which it refuses to grow. */
   readonly size?: { readonly bytes: number; readonly bytesMax: number };
-  /** The table of this name, the same object each time. Names are 1 to 200 bytes of UTF-8; a table without keys costs nothing. */
+  /**
+   * The table of this name, the same object each time. Names are 1 to 200 bytes of UTF-8; a table without keys costs
+   * nothing.
+   */
   table(name: string): StateTable;
   /** Names of the tables that have keys. */
   tables(): Iterable<string>;
@@ -54,7 +57,10 @@ export interface StateStore {
   stored(durability?: 'written' | 'synced'): Promise<void>;
   /** Resolves when `write` has space again after `overloaded`, or immediately if it has space. */
   ready(): Promise<void>;
-  /** Optional. Writes all values again, and removes those that were replaced or deleted from the disk. Rejects like `stored`. */
+  /**
+   * Optional. Writes all values again, and removes those that were replaced or deleted from the disk. Rejects like
+   * `stored`.
+   */
   rewrite?(): Promise<void>;
   /** Stores all changes. Afterwards every method throws `stopped`. */
   close(): Promise<void>;

@@ -17,7 +17,8 @@ export type Tls = ClientTls & Partial<ServerTls>;
 export interface ConnectTls extends Certificates {
   readonly servername?: string;
   /**
-   * Whether to verify the server's certificate. If unset, Node.js verifies it unless `NODE_TLS_REJECT_UNAUTHORIZED` is 0.
+   * Whether to verify the server's certificate. If unset, Node.js verifies it unless `NODE_TLS_REJECT_UNAUTHORIZED` is
+   * 0.
    */
   readonly rejectUnauthorized?: boolean;
 }

@@ -1,12 +1,18 @@
 import type { Address } from '../../base/address.js';
 
-/** Opens ordered byte connections: TCP, TLS, Unix sockets (a host that begins with `/` is a path), or a network in memory. */
+/**
+ * Opens ordered byte connections: TCP, TLS, Unix sockets (a host that begins with `/` is a path), or a network in
+ * memory.
+ */
 export interface Connections {
-  /** Listens on an address; port 0 chooses a free one. Rejects with `address-in-use` or `unavailable` and leaves nothing open. */
+  /**
+   * Listens on an address; port 0 chooses a free one. Rejects with `address-in-use` or `unavailable` and leaves nothing
+   * open.
+   */
   listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer>;
   /**
-   * Connects to an address. Rejects with `unavailable` when that fails or takes longer than `timeoutMs`; `details` is a `DialFailure`, and
-   * nothing stays open.
+   * Connects to an address. Rejects with `unavailable` when that fails or takes longer than `timeoutMs`; `details` is a
+   * `DialFailure`, and nothing stays open.
    */
   dial(to: Address, options: DialOptions): Promise<Connection>;
   /**
@@ -54,7 +60,8 @@ export interface Connection {
   /** Bytes accepted by `write` and not yet taken by the operating system. */
   readonly bufferedBytes: number;
   /**
-   * Sends bytes in order. The caller MUST NOT change them until `bufferedBytes` is 0 again. Does nothing after the connection ended.
+   * Sends bytes in order. The caller MUST NOT change them until `bufferedBytes` is 0 again. Does nothing after the
+   * connection ended.
    */
   write(bytes: Uint8Array): void;
   /** Sets the handlers. Call it once. Bytes that arrived earlier are buffered and delivered afterwards. */
@@ -108,7 +115,7 @@ export interface ConnectionHandlers {
 }
 
 /**
- * How a connection ended. `ended`: both sides closed it gracefully. `reset`: the other side reset it. `failed`: the network or the system
- * reported an error. `destroyed`: this side called `destroy`.
+ * How a connection ended. `ended`: both sides closed it gracefully. `reset`: the other side reset it. `failed`: the
+ * network or the system reported an error. `destroyed`: this side called `destroy`.
  */
 export type ConnectionEnd = 'ended' | 'reset' | 'failed' | 'destroyed';

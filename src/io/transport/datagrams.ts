@@ -2,7 +2,9 @@ import type { Address } from '../../base/address.js';
 
 /** Opens datagram sockets: UDP, or a network in memory. */
 export interface Datagrams {
-  /** Binds a socket; port 0 chooses a free one. Rejects with `address-in-use` or `unavailable` and leaves nothing open. */
+  /**
+   * Binds a socket; port 0 chooses a free one. Rejects with `address-in-use` or `unavailable` and leaves nothing open.
+   */
   bind(local: Address): Promise<DatagramSocket>;
 }
 
@@ -23,7 +25,9 @@ export interface DatagramSocket {
    * lookup, so it returns false until the host name is resolved. A socket that resolves no names omits this method.
    */
   leadsTo?(address: string, origin: string): boolean;
-  /** Sets the handler of received datagrams; a second call replaces the first. The bytes are valid only during the call. */
+  /**
+   * Sets the handler of received datagrams; a second call replaces the first. The bytes are valid only during the call.
+   */
   listen(handle: DatagramHandler): void;
   /** Closes the socket; nothing is delivered after this call. Idempotent. */
   close(): Promise<void>;

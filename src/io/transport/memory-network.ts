@@ -27,8 +27,8 @@ export interface MemoryHost {
 }
 
 /**
- * A network of hosts in memory, for tests, simulations and several nodes in one process. A host can bind its own name, a wildcard address,
- * or any path as a Unix socket. Connections to hosts that were never created are refused.
+ * A network of hosts in memory, for tests, simulations and several nodes in one process. A host can bind its own name,
+ * a wildcard address, or any path as a Unix socket. Connections to hosts that were never created are refused.
  */
 export class MemoryNetwork {
   readonly #fabric: Fabric;

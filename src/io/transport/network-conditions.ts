@@ -8,8 +8,8 @@ export type DialFate = 'open' | 'refuse' | 'silence' | 'swallow';
 export type ArrivalKind = 'datagram' | 'stream';
 
 /**
- * Delays and faults of a network in memory. Hosts are named as in addresses. Each method is called at the moment of sending, for one
- * direction between two hosts. Without conditions everything arrives in the next turn.
+ * Delays and faults of a network in memory. Hosts are named as in addresses. Each method is called at the moment of
+ * sending, for one direction between two hosts. Without conditions everything arrives in the next turn.
  */
 export interface NetworkConditions {
   /** Time until a datagram arrives; `undefined` when it is lost. */
@@ -24,6 +24,8 @@ export interface NetworkConditions {
    * and the sender retries later.
    */
   streamDelayMs(from: string, to: string): number | undefined;
-  /** Calls `run` when the host processes what arrived: now, when it is free again, or never. Streams keep their order. */
+  /**
+   * Calls `run` when the host processes what arrived: now, when it is free again, or never. Streams keep their order.
+   */
   arrive(host: string, kind: ArrivalKind, run: () => void): void;
 }

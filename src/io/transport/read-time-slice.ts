@@ -57,8 +57,8 @@ export class ReadTimeSlice {
   /** Accounts for a delivery, and returns whether the connection may deliver more in this turn. */
   mayReadMore(): boolean {
     const now = this.#clock.now();
-    // No end of the slice is scheduled, so the delivery began within the grace time, but it has ended after it. Start a
-    // slice that is backdated to the previous one, so that the time of this delivery is counted.
+    // `mayRead` starts no slice during the grace time. If this delivery has outlasted the grace time, start one now, and
+    // date it back so that the delivery counts against it.
     if (!this.#isTurnEndScheduled && !this.#isInGrace(now)) this.#startSlice(this.#sliceStartedAt);
     this.#isTimeUsedUp ||= now - this.#sliceStartedAt >= this.#sliceMs;
     return !this.#isTimeUsedUp;
@@ -74,6 +74,7 @@ export class ReadTimeSlice {
   runSoon(work: () => void): void {
     if (!this.mayRead()) return this.readLater(work);
     work();
+    // This counts the time of the work against the slice.
     this.mayReadMore();
   }
 
@@ -116,9 +117,8 @@ export class ReadTimeSlice {
   };
 
   /**
-   * Schedules the queued reads for the end of the next turn. This function is itself passed to `afterTurn`, because the
-   * clock runs two rounds of such callbacks per turn, so a single call from the first round would still run in this
-   * turn.
+   * Defers the queued reads by a second round of `afterTurn`. The clock runs two rounds at the end of each turn, so only
+   * a callback that is deferred twice is certain to run in the next turn.
    */
   readonly #afterNextTurn = (): void => this.#clock.afterTurn(this.#runQueuedReads);
 }

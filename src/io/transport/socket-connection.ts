@@ -64,8 +64,8 @@ export class SocketConnection implements InnerConnection {
   readonly #received = new ByteQueue();
   readonly #sendBufferLimit: SendBufferLimit | undefined;
   /**
-   * Reports this connection's unsent bytes to `#sendBufferLimit`, which destroys the connections with the most when the total is
-   * too large. Created on first use.
+   * Reports this connection's unsent bytes to `#sendBufferLimit`, which destroys the connections with the most when the
+   * total is too large. Created on first use.
    */
   #sendBufferAccount: SendBufferAccount | undefined;
   /**

@@ -77,7 +77,9 @@ export function enforceFileReserve(server: Server, users: PortUsers, { counter, 
   });
 }
 
-/** Says whether `--processes` or `runProcesses` has started this process. Such processes share their ports for clients. */
+/**
+ * Says whether `--processes` or `runProcesses` has started this process. Such processes share their ports for clients.
+ */
 export function isSupervised(): boolean {
   return process.env['SCALEBUS_PROCESS'] !== undefined && isClusterWorker();
 }

@@ -20,8 +20,8 @@ const lineFeed = 10;
  * default Node.js parses everything that has arrived, which can be thousands of requests per connection, and continues
  * even after the connection is closed.
  *
- * A connection with more than `pendingRequestsMax` pending requests is not read until a response has been sent. Call this before
- * the first connection.
+ * A connection with more than `pendingRequestsMax` pending requests is not read until a response has been sent. Call
+ * this before the first connection.
  */
 export function throttleRequests(server: Server, clock: Clock, pendingRequestsMax: number): void {
   const budget = new TurnBudget(clock, linesPerTurn);

@@ -49,7 +49,8 @@ export interface TlsConnectionsOptions extends ConnectTls {
   /** Requests a certificate from clients, and refuses those without one from `ca`. @defaultValue true */
   readonly mutual?: boolean;
   /**
-   * When this side dials: requires a certificate that names the dialed host. False checks only the authorities, for clusters whose
+   * When this side dials: requires a certificate that names the dialed host. False checks only the authorities, for
+   * clusters whose
    * certificates name nodes instead of addresses; the caller then compares `certificate.names`. @defaultValue true
    */
   readonly checkHost?: boolean;
@@ -73,9 +74,9 @@ export interface TlsConnectionsOptions extends ConnectTls {
 const handshakesMax = 2048;
 
 /**
- * Connections over TLS 1.3. The constructor throws `invalid-options` for a certificate or key that cannot be read, or that do not belong
- * together. With TLS 1.3 the dialing side learns only after `dial` that the other side refused its certificate: the connection then
- * fails.
+ * Connections over TLS 1.3. The constructor throws `invalid-options` for a certificate or key that cannot be read, or
+ * that do not belong together. With TLS 1.3 the dialing side learns only after `dial` that the other side refused its
+ * certificate: the connection then fails.
  */
 export class TlsConnections implements Connections {
   #options: TlsConnectionsOptions;
@@ -212,7 +213,8 @@ export class TlsConnections implements Connections {
     const options: ConnectionOptions = {
       secureContext: this.#context,
       socket,
-      // The name that the certificate must have. An IP address is compared too, but must not be sent as server name (RFC 6066).
+      // The name that the certificate must have. An IP address is compared too, but must not be sent as server name
+      // (RFC 6066).
       host: to.host,
     };
     const { servername, rejectUnauthorized, checkHost } = this.#options;

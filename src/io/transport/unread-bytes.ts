@@ -33,8 +33,8 @@ export class SendBufferLimit {
   }
 
   /**
-   * Called by `SendBufferAccount` when its queued bytes change. Above the limit this closes connections, possibly the calling
-   * one.
+   * Called by `SendBufferAccount` when its queued bytes change. Above the limit this closes connections, possibly the
+   * calling one.
    */
   change(account: SendBufferAccount, addedBytes: number): void {
     this.#bytes += addedBytes;
@@ -44,8 +44,8 @@ export class SendBufferLimit {
   }
 
   /**
-   * Called by `SendBufferAccount` to change the reference count of a chunk. Returns the change in memory, which is nonzero
-   * only for the first and the last reference.
+   * Called by `SendBufferAccount` to change the reference count of a chunk. Returns the change in memory, which is
+   * nonzero only for the first and the last reference.
    */
   share(chunk: Uint8Array, change: 1 | -1): number {
     const before = this.#chunks.get(chunk) ?? 0;
@@ -55,7 +55,10 @@ export class SendBufferLimit {
     return before === 0 || count === 0 ? change * chunk.length : 0;
   }
 
-  /** Called by `SendBufferAccount`. Returns the size of a chunk divided by the number of connections that have it queued. */
+  /**
+   * Called by `SendBufferAccount`. Returns the size of a chunk divided by the number of connections that have it
+   * queued.
+   */
   partOf(chunk: Uint8Array): number {
     return chunk.length / (this.#chunks.get(chunk) ?? 1);
   }
@@ -80,7 +83,9 @@ export class SendBufferLimit {
   }
 }
 
-/** Counts the queued bytes of one connection toward `SendBufferLimit`. `end` MUST be called when the connection closes. */
+/**
+ * Counts the queued bytes of one connection toward `SendBufferLimit`. `end` MUST be called when the connection closes.
+ */
 export class SendBufferAccount {
   /**
    * Closes the connection immediately. It can be called during a write to any connection, so it MUST notify its owner

@@ -58,7 +58,8 @@ export class WriteTimeSlice {
   /** Bytes of the messages produced since senders were last resumed. */
   #producedBytes = 0;
   /**
-   * The part of `#producedBytes` that takes no extra memory, because the same chunk was already counted for another client.
+   * The part of `#producedBytes` that takes no extra memory, because the same chunk was already counted for another
+   * client.
    */
   #repeatedBytes = 0;
   #countedChunks = new WeakSet<Uint8Array>();

@@ -52,7 +52,10 @@ const guestFields = fields({
 /** Options of `connectGuest`. */
 export interface GuestOptions extends Given<typeof guestFields> {}
 
-/** Connects to a running node as a guest. Rejects with `unavailable` and the addresses it tried, `unauthorized`, or `invalid-options`. */
+/**
+ * Connects to a running node as a guest. Rejects with `unavailable` and the addresses it tried, `unauthorized`, or
+ * `invalid-options`.
+ */
 export async function connectGuest(options: GuestOptions = {}): Promise<GuestNode> {
   const { key, acceptedKeys, tls } = read(guestFields, options, { ownerName: 'connectGuest' });
   const resolved = resolveNodeOptions({ name: 'guest', key, acceptedKeys, tls }, createOptionSources());

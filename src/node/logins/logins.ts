@@ -70,7 +70,10 @@ export interface SessionUser {
   readonly groups?: readonly string[];
 }
 
-/** Checks passwords against the users of the console, the accounts of the cluster, and the login function, in this order. */
+/**
+ * Checks passwords against the users of the console, the accounts of the cluster, and the login function, in this
+ * order.
+ */
 export class Logins {
   readonly #sources: LoginSources;
 

@@ -35,8 +35,8 @@ export class RsocketLogins {
       throw new ClusterError('unauthorized', 'send simple or bearer authentication in the metadata of SETUP');
     }
     const account = 'token' in credentials ? this.#checks.tokens.rateLimitNameOf(credentials.token) : credentials.user;
-    // `guard` rate-limits failed logins by address and account. `isSecretCorrect` tells it whether the attempt succeeded, and
-    // `held` is called instead of the check while the client is locked out.
+    // `guard` rate-limits failed logins by address and account. `isSecretCorrect` tells it whether the attempt
+    // succeeded, and `held` is called instead of the check while the client is locked out.
     const caller = await this.#host.clusterParts.guesses.guard(
       { way: 'rsocket', remote, account, secret: metadata },
       () => this.#findCaller(credentials),

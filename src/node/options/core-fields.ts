@@ -73,7 +73,9 @@ export const linkTlsFields = fields({
     }),
     checkPem,
   ),
-  /** The certificate of the node, with its chain. Its common name or an alternative name must be the name of the node. */
+  /**
+   * The certificate of the node, with its chain. Its common name or an alternative name must be the name of the node.
+   */
   cert: converted(
     pem({
       required: true,
@@ -112,7 +114,8 @@ export const memberFields = fields({
    */
   name: having(nodeName, { flag: '--name <NAME>', variable: 'SCALEBUS_NAME', about: 'unique name of the node' }),
   /**
-   * Defaults for one kind of network: `local()`, `lan(nodes)` or `wan(nodes)`. It sets `host`, `port`, `seeds`, `joinTimeout` and how fast
+   * Defaults for one kind of network: `local()`, `lan(nodes)` or `wan(nodes)`. It sets `host`, `port`, `seeds`,
+   * `joinTimeout` and how fast
    * failures are detected. `nodes` is the expected size and not a limit. @defaultValue `local()`
    */
   profile: code<Profile>('local(), lan() or wan()', (value) => hasAll(value, ['kind', 'host', 'ports', 'seeds'])),
@@ -122,7 +125,8 @@ export const memberFields = fields({
    */
   host: textMatching('an address to listen on, such as 127.0.0.1', (host) => host !== ''),
   /**
-   * The port to listen on, for UDP and TCP. If it is taken, `start()` rejects with `address-in-use`. 0 takes any free port.
+   * The port to listen on, for UDP and TCP. If it is taken, `start()` rejects with `address-in-use`. 0 takes any free
+   * port.
    * @defaultValue the first free port from 7700 to 7715 with `local()`, otherwise 7700
    */
   port: count({ min: 0, max: 65_535 }),
@@ -169,7 +173,8 @@ export const memberFields = fields({
    */
   joinRequired: boolean({ defaultValue: false }),
   /**
-   * Time that `start()` waits for a seed. A lower value starts the first node of a cluster sooner, and a higher one waits for slow seeds.
+   * Time that `start()` waits for a seed. A lower value starts the first node of a cluster sooner, and a higher one
+   * waits for slow seeds.
    * @defaultValue 300ms with `local()`, 3s with `lan()`, 10s with `wan()`
    */
   joinTimeoutMs: duration({ max: '10m' }),
@@ -206,7 +211,10 @@ export const memberFields = fields({
     variable: 'SCALEBUS_REFUSE_OLD_HANDSHAKE',
     about: 'refuse earlier releases, whose handshake lets unauthenticated peers guess the key',
   }),
-  /** Allows a node without a key to listen beyond loopback. Everybody who reaches the port can then join. For closed networks only. */
+  /**
+   * Allows a node without a key to listen beyond loopback. Everybody who reaches the port can then join. For closed
+   * networks only.
+   */
   insecure: boolean({
     defaultValue: false,
     flag: '--insecure',
@@ -227,9 +235,15 @@ export const memberFields = fields({
    * @defaultValue with `rsocketAccounts`, for all clients; with `authenticate`, only for accounts whose `call` has `*`
    */
   rsocketForwarding: boolean(),
-  /** The RSocket implementation of the links. `rsocket-js` uses `rsocket-core` 0.0.27, which you install. It is slower and refuses values above 16 MiB. */
+  /**
+   * The RSocket implementation of the links. `rsocket-js` uses `rsocket-core` 0.0.27, which you install. It is slower
+   * and refuses values above 16 MiB.
+   */
   engine: choice(['scalebus', 'rsocket-js'], { defaultValue: 'scalebus', expected: "'scalebus' or 'rsocket-js'" }),
-  /** Short strings that describe the node, such as `{ zone: 'a' }`. Other nodes see them and can select by them. At most 32. */
+  /**
+   * Short strings that describe the node, such as `{ zone: 'a' }`. Other nodes see them and can select by them. At most
+   * 32.
+   */
   tags: tagsField,
 });
 
@@ -254,7 +268,10 @@ export const processFields = fields({
   awakeMax: textMatching('a time from 0us to 10ms, such as 500us', (given) => toMicroseconds(given) <= awakeUsMax),
   /** `awakeMax` as a number of microseconds. @defaultValue `0` */
   awakeMaxUs: count({ min: 0, max: awakeUsMax }),
-  /** Time that `stop()` gives running calls and handlers to finish. Your process manager must wait longer before it kills, because modules stop and data is handed over afterwards. */
+  /**
+   * Time that `stop()` gives running calls and handlers to finish. Your process manager must wait longer before it
+   * kills, because modules stop and data is handed over afterwards.
+   */
   drainMs: duration({ defaultValue: '5s', min: 0, max: '10m' }),
   /**
    * During `stop()`, a streaming call without a deadline is ended once it has been idle for this long. Set it to the

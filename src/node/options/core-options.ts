@@ -56,8 +56,8 @@ export interface OptionSources extends DataKeySources {
 }
 
 /**
- * Checks the options against each other, and fills in the defaults that depend on others. It passes on the options of features.
- * Throws `invalid-options` or `insecure-address`.
+ * Checks the options against each other, and fills in the defaults that depend on others. It passes on the options of
+ * features. Throws `invalid-options` or `insecure-address`.
  */
 export function resolveCoreOptions<Options extends ReadOptions>(
   given: Options,

@@ -62,7 +62,8 @@ export const nodeFields = fields({
   files: filesFields,
   ...accessFields.shape,
   /**
-   * Lets RSocket clients log in with the password or an API token of an account, by RSocket's simple or bearer authentication. It cannot be
+   * Lets RSocket clients log in with the password or an API token of an account, by RSocket's simple or bearer
+   * authentication. It cannot be
    * combined with `authenticate`. @defaultValue false
    */
   rsocketAccounts: boolean({
@@ -87,7 +88,8 @@ export const nodeFields = fields({
    */
   edge: edgeFields,
   /**
-   * Where locks and configuration are kept. `true` makes this node the only voter, for development. `{ voters }` names 1, 3 or 5 voters. A
+   * Where locks and configuration are kept. `true` makes this node the only voter, for development. `{ voters }` names
+   * 1, 3 or 5 voters. A
    * `RegistryProvider` is another store. @defaultValue the voters that other members announce
    */
   registry: registryField,

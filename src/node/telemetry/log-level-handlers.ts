@@ -50,8 +50,8 @@ export function logLevelHandlers(name: string, rpc: RpcApi, logger: Logger): Ser
 }
 
 /**
- * Applies `change` on the node `onlyNode`, or on all nodes if `onlyNode` is undefined. Without a change, it just reads the
- * levels.
+ * Applies `change` on the node `onlyNode`, or on all nodes if `onlyNode` is undefined. Without a change, it just reads
+ * the levels.
  */
 async function callNodes(
   rpc: RpcApi,

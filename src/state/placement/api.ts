@@ -295,7 +295,10 @@ export interface RecordSide {
   readonly value: Uint8Array;
   /** The node that owned the key when the value was written. */
   readonly writer: string;
-  /** True if the writer began without records that another side has. Such a value should not replace that of the other side. */
+  /**
+   * True if the writer began without records that another side has. Such a value should not replace that of the other
+   * side.
+   */
   readonly isPartial?: boolean;
 }
 

@@ -473,8 +473,8 @@ export class HostedRole implements PlacedRole {
       this.#roleMachine.modeChanged(now);
       this.nodesChanged();
     }
-    // Store the role as strict only once that is final (`hasListedReplicas`), which is when the registry has listed replicas for a
-    // slot. Until then, the role can still leave strict mode without the registry.
+    // Store the role as strict only once that is final (`hasListedReplicas`), which is when the registry has listed
+    // replicas for a slot. Until then, the role can still leave strict mode without the registry.
     if (this.#store !== undefined) this.#store.isStrict = mode.hasListedReplicas;
     context.standing = this.#majorityTracker.update(view.nodes, context.mayOwn, now);
     this.#ownRows.setMode(this.isStrict, this.#createStatus(context.standing));

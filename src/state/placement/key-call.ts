@@ -257,8 +257,8 @@ export class KeyCall implements ArrivedCall, QueuedCall, StreamSink, WheelEntry 
   }
 
   /**
-   * True during the first `announcementWaitMs` of the call. Another node may have just started with the role or the method,
-   * and its announcement may not have arrived here yet. So the call waits instead of failing with `not-found`.
+   * True during the first `announcementWaitMs` of the call. Another node may have just started with the role or the
+   * method, and its announcement may not have arrived here yet. So the call waits instead of failing with `not-found`.
    */
   get #mayAnnouncementBePending(): boolean {
     return this.deadlineAt - this.#context.clock.now() >= this.#timeoutMs - announcementWaitMs;

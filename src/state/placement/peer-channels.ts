@@ -56,7 +56,9 @@ export class PeerChannels {
     this.#deps = deps;
   }
 
-  /** Opens a channel to each of these nodes that has a link, and closes the others. Called when nodes or links change. */
+  /**
+   * Opens a channel to each of these nodes that has a link, and closes the others. Called when nodes or links change.
+   */
   update(nodes: readonly string[]): void {
     this.#targets = new Set(nodes);
     for (const [node, channel] of this.#channels) if (!this.#targets.has(node)) this.#close(node, channel);

@@ -88,8 +88,8 @@ export class PresentNodes {
       this.#undeterminedMembers = this.#undeterminedMembers.filter((member) => !this.#isParticipationKnown(member));
     }
     this.#undeterminedSince = this.#undeterminedMembers.length === 0 ? undefined : (this.#undeterminedSince ?? now);
-    // Stop waiting after `memberTableWaitMs`. If the table is missing only because this node has no link to the member, the
-    // other nodes name that member in their responses to a takeover, so its consent is still required.
+    // Stop waiting after `memberTableWaitMs`. If the table is missing only because this node has no link to the member,
+    // the other nodes name that member in their responses to a takeover, so its consent is still required.
     return (
       this.#undeterminedSince === undefined ||
       (this.#epochs.size > 0 && now - this.#undeterminedSince > memberTableWaitMs)

@@ -23,8 +23,8 @@ export function countSlots(role: string, context: RoleContext): SlotCounts {
     if (ownership === undefined) continue;
     counts.owned += 1;
     if (ownership.isPartial) counts.partial += 1;
-    // A degraded follower is a slow node for which confirmations do not wait, so `isFullyReplicated` ignores it. The slot
-    // still counts as incomplete until that node has all records (`live`).
+    // A degraded follower is a slow node for which confirmations do not wait, so `isFullyReplicated` ignores it. The
+    // slot still counts as incomplete until that node has all records (`live`).
     const isDegradedFollowerLoading =
       context.degradedFollower !== undefined && ownership.followers.get(context.degradedFollower)?.phase !== 'live';
     if (isDegradedFollowerLoading || !isFullyReplicated(context, ownership)) counts.incomplete += 1;

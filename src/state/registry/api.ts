@@ -49,7 +49,10 @@ export type RegistryEvent =
 
 /** Options of `watch`. */
 export interface RegistryWatchOptions {
-  /** Sends no snapshot, but every change after this revision. The watch fails with `compacted` if they are no longer known. */
+  /**
+   * Sends no snapshot, but every change after this revision. The watch fails with `compacted` if they are no longer
+   * known.
+   */
   readonly afterRevision?: number;
 }
 
@@ -130,9 +133,9 @@ export interface DirectoryHandle {
 }
 
 /**
- * Keys that all nodes agree on, with locks, elections and a directory. Calls are linearizable. They reject with `quorum-lost` or `unavailable`
- * if they had no effect, and with `deadline-exceeded` or `link-lost` if the result is unknown. Observables outlast a lost connection, and
- * complete when the node stops.
+ * Keys that all nodes agree on, with locks, elections and a directory. Calls are linearizable. They reject with
+ * `quorum-lost` or `unavailable` if they had no effect, and with `deadline-exceeded` or `link-lost` if the result is
+ * unknown. Observables outlast a lost connection, and complete when the node stops.
  */
 export interface Registry {
   readonly state: RegistryState;
@@ -149,7 +152,10 @@ export interface Registry {
   delete(path: string, options?: RegistryWriteOptions): Promise<void>;
   /** Changes several keys atomically. Ephemeral keys that it writes are not restored by the next session. */
   commit(commit: RegistryCommit): Promise<CommitResult>;
-  /** A snapshot of the path and all below it, then each change. If changes are no longer known after an outage, a new snapshot follows. */
+  /**
+   * A snapshot of the path and all below it, then each change. If changes are no longer known after an outage, a new
+   * snapshot follows.
+   */
   watch(path: string, options?: RegistryWatchOptions): Observable<RegistryEvent>;
   /** The current session. It opens one if there is none. */
   session(): Promise<RegistrySession>;

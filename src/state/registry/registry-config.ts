@@ -5,8 +5,8 @@ import { decodeTextFile } from '../../config/text-file.js';
 import { type RegistryOptions, resolveRegistry } from './options.js';
 
 /**
- * Reads the block `registry` of a YAML file such as `application.yaml`, for `createNode({ registry })`. The rest of the file is ignored.
- * `${NAME:default}` is taken from the environment. Rejects with `invalid-options`.
+ * Reads the block `registry` of a YAML file such as `application.yaml`, for `createNode({ registry })`. The rest of the
+ * file is ignored. `${NAME:default}` is taken from the environment. Rejects with `invalid-options`.
  */
 export async function readRegistryConfig(
   file: string,

@@ -55,7 +55,10 @@ const zookeeperFields = fields({
 });
 
 const databaseFields = fields({
-  /** The URL of the database, such as `jdbc:mysql://db:3306/shop` or `postgresql://db/shop`. It must name the primary server, not a replica. */
+  /**
+   * The URL of the database, such as `jdbc:mysql://db:3306/shop` or `postgresql://db/shop`. It must name the primary
+   * server, not a replica.
+   */
   url: secret({ required: true, expected: 'a URL such as jdbc:mysql://db:3306/shop' }),
   /** The prefix of the table names. @defaultValue `scalebus` */
   namespace: text({ pattern: /^[a-z][a-z\d_]{0,39}$/, expected: 'up to 40 lower-case letters, digits and _' }),

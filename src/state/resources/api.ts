@@ -168,8 +168,8 @@ export interface Resources {
   /** The report of each member. It needs no registry. */
   status(): Promise<readonly NodeReport[]>;
   /**
-   * Waits until each member has applied the revision or failed, at most `timeoutMs` (default 10000). The reports list only the resources that
-   * are starting, have failed or have a note.
+   * Waits until each member has applied the revision or failed, at most `timeoutMs` (default 10000). The reports list
+   * only the resources that are starting, have failed or have a note.
    */
   wait(revision: number, timeoutMs?: number): Promise<readonly NodeReport[]>;
   /** Adds a kind on this node. The returned function removes it and stops its resources. */

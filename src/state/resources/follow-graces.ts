@@ -50,8 +50,9 @@ export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
     isSweeping = false;
   };
   mirror.changes.add(() => {
-    // `fault` is the error that keeps the mirror from reading the resources. Until the first successful read, `resources`
-    // stays undefined, and nothing is deleted. Otherwise an empty mirror would make all resources look deleted.
+    // `fault` is the error that keeps the mirror from reading the resources. Until the first successful read,
+    // `resources` stays undefined, and nothing is deleted. Otherwise an empty mirror would make all resources look
+    // deleted.
     if (mirror.fault !== undefined || host.stopRequested.cancelled) return;
     dataOwners.resources ??= mirrorToSource(mirror);
     if (mirror.log.commits.at(-1)?.graces !== undefined) isClean = false;

@@ -3,10 +3,10 @@
  * `get`, `rollback`, `status` and others.
  *
  * In each operation, `wire` describes the RPC method that does the work on a node, and `right` is the required
- * permission (`members`: only other nodes may call it). `handleHttp` handles the HTTP request, `relay` passes on the call
- * of a command that uses a login instead of the cluster key, and `tenants` translates a tenant's call. `findSupportingNodes`
- * selects the nodes whose release supports an input. `audit` and `recorded` say what the audit log gets, and `differs`
- * how the route differs from the listed `commands`.
+ * permission (`members`: only other nodes may call it). `handleHttp` handles the HTTP request, `relay` passes on the
+ * call of a command that uses a login instead of the cluster key, and `tenants` translates a tenant's call.
+ * `findSupportingNodes` selects the nodes whose release supports an input. `audit` and `recorded` say what the audit
+ * log gets, and `differs` how the route differs from the listed `commands`.
  */
 import { call } from '../../cluster/rpc/contract.js';
 import { ClusterError, readField, withoutCode } from '../../base/errors.js';

@@ -399,8 +399,8 @@ export class ResourceEditor {
   }
 
   /**
-   * Parses and validates the YAML files, and returns their edit. `secretOrigins` are the stored resources from which secrets
-   * were copied into the files; the edit fails if one of them has changed since. Warnings are logged only if
+   * Parses and validates the YAML files, and returns their edit. `secretOrigins` are the stored resources from which
+   * secrets were copied into the files; the edit fails if one of them has changed since. Warnings are logged only if
    * `willCommit` is true.
    */
   async #check(

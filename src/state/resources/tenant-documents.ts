@@ -32,7 +32,8 @@ export interface DocumentNames {
 }
 
 /**
- * Returns the id of a document. If the source has a tenant (`sourceTenant`), all of its documents belong to that tenant.
+ * Returns the id of a document. If the source has a tenant (`sourceTenant`), all of its documents belong to that
+ * tenant.
  */
 export function toResourceId(
   { kind, name, tenant: documentTenant }: DocumentNames,

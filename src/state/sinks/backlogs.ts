@@ -155,8 +155,8 @@ export class Backlogs {
   }
 
   /**
-   * Advances all backlogs. With `includeOrphans`, also reopens backlog streams that have records but no registry key, as
-   * after the loss of the registry.
+   * Advances all backlogs. With `includeOrphans`, also reopens backlog streams that have records but no registry key,
+   * as after the loss of the registry.
    */
   tick(includeOrphans: boolean): void {
     const { list, streams, logger } = this.#deps;

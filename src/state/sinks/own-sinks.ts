@@ -52,8 +52,8 @@ const handOverMs = 10_000;
  */
 const replacedMaxMs = 10_000;
 /**
- * How long a caller waits for a claim or a removal to take effect. It is longer than `leaseMs`, because `waitForAllNodes`
- * waits that long if a node does not respond.
+ * How long a caller waits for a claim or a removal to take effect. It is longer than `leaseMs`, because
+ * `waitForAllNodes` waits that long if a node does not respond.
  */
 const waitMaxMs = leaseMs + 2000;
 /** Maximum number of entries in one commit. */

@@ -12,7 +12,10 @@ export interface TopicSinks extends Bypassed {
   readonly sinks: readonly SinkEntry[];
 }
 
-/** The partitions of one stream that have the same patterns. They are one value of the trie, so a topic costs one match and one hash. */
+/**
+ * The partitions of one stream that have the same patterns. They are one value of the trie, so a topic costs one match
+ * and one hash.
+ */
 interface PartitionSinks {
   /** Any one of the partitions. They all map a topic to a partition index in the same way. */
   readonly key: Partition;

@@ -270,8 +270,8 @@ export class SinkQueue {
   }
 
   /**
-   * Queues an event. If `scheduleFlush` is given, the event is held for a batch: `scheduleFlush` gets the function that sends it, and
-   * calls that at the flush.
+   * Queues an event. If `scheduleFlush` is given, the event is held for a batch: `scheduleFlush` gets the function that
+   * sends it, and calls that at the flush.
    */
   add(delivery: Delivery, scheduleFlush?: (send: () => void) => void): void {
     const { clock, scheduling } = this.#deps;

@@ -56,8 +56,9 @@ export class SinkReceiver {
   }
 
   /**
-   * Receives an event from this node's sender, which has already waited for the tenant's time slice. `hasNoDuplicates` is true if
-   * this node generated the event's id and sends it for the first time, so that no duplicate can follow a success.
+   * Receives an event from this node's sender, which has already waited for the tenant's time slice. `hasNoDuplicates`
+   * is true if this node generated the event's id and sends it for the first time, so that no duplicate can follow a
+   * success.
    */
   receiveLocal(id: string, event: SinkEvent, hasNoDuplicates: boolean): Promise<unknown> {
     // A handler may publish. In a microtask, it cannot reenter the publisher or the queue that is sending this event.
@@ -66,8 +67,8 @@ export class SinkReceiver {
 
   /**
    * Receives an event from another node, and resolves with `undefined` once the sink has it. If the sender sets
-   * `acceptsErrorAsText`, an `overloaded` error is normally returned as its message instead, which is much cheaper than a
-   * rejection.
+   * `acceptsErrorAsText`, an `overloaded` error is normally returned as its message instead, which is much cheaper than
+   * a rejection.
    */
   receiveRemote(id: string, event: SinkEvent, acceptsErrorAsText: true | undefined): Promise<string | undefined> {
     return this.#scheduleOnce(id, event).then(() => undefined, acceptsErrorAsText && overloadToText);

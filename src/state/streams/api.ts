@@ -72,7 +72,10 @@ export interface LaterOptions {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** What a stream records and how long it keeps it, as the cluster stores it: with numbers for times and sizes, and without defaults. */
+/**
+ * What a stream records and how long it keeps it, as the cluster stores it: with numbers for times and sizes, and
+ * without defaults.
+ */
 export interface StreamDefinition extends Partial<Resolved<typeof streamFields>> {}
 
 /** A stream that another one collects. */
@@ -106,8 +109,8 @@ export interface AppendOptions {
    */
   readonly id?: string;
   /**
-   * Rejects with `conflict` if the topic has a record after this sequence: two writers cannot overwrite each other unseen. 0: the topic must
-   * have no record.
+   * Rejects with `conflict` if the topic has a record after this sequence: two writers cannot overwrite each other
+   * unseen. 0: the topic must have no record.
    */
   readonly expect?: number;
   /** String headers that are sent with the value. */
@@ -203,7 +206,8 @@ export interface StreamReading extends AsyncIterable<StreamEvent> {
 }
 
 /**
- * A named consumer. All programs that use the name share its work; events with the same key go to one of them at a time, in order.
+ * A named consumer. All programs that use the name share its work; events with the same key go to one of them at a
+ * time, in order.
  */
 export interface StreamConsumer extends AsyncIterable<Delivery> {
   readonly name: string;
@@ -235,7 +239,9 @@ export interface HandleOptions {
 
 /** An event as the handler of a consumer gets it. */
 export interface HandledEvent extends StreamEvent {
-  /** 1 for the first delivery. It is always set, and optional only so that test doubles of a consumer need not pass it. */
+  /**
+   * 1 for the first delivery. It is always set, and optional only so that test doubles of a consumer need not pass it.
+   */
   readonly attempt?: number;
 }
 
@@ -275,7 +281,10 @@ export interface StreamInfo {
   readonly copyNodes?: readonly string[];
   readonly available: boolean;
   readonly definition: StreamDefinition;
-  /** Sequence of the first record that can be read, and the one that the next record gets. `undefined` while the leader is down. */
+  /**
+   * Sequence of the first record that can be read, and the one that the next record gets. `undefined` while the leader
+   * is down.
+   */
   readonly first?: number;
   readonly next?: number;
   readonly bytes?: number;

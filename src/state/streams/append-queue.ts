@@ -63,8 +63,8 @@ interface QueueOptions {
  * the records that arrive meanwhile form the next batch. For an unreplicated stream on this node, records normally
  * bypass the queue.
  *
- * During the failover of a replicated stream, a batch is retried for up to `failoverWaitMs`. If an attempt may have stored
- * the batch, it is retried only if all records have ids, by which the leader drops duplicates.
+ * During the failover of a replicated stream, a batch is retried for up to `failoverWaitMs`. If an attempt may have
+ * stored the batch, it is retried only if all records have ids, by which the leader drops duplicates.
  */
 export class AppendQueue {
   readonly #stream: string;
@@ -110,9 +110,9 @@ export class AppendQueue {
    * Like `append`, but with callbacks and no receipt, which saves a promise for each queued record. Device reports use
    * it.
    *
-   * Under load, all nodes hold their reports back and flush them at the same moments. `hasWaitedForBatch` says that this record
-   * was held in that way. The leader may then wait briefly for the batches of the other nodes, and store them all with
-   * one fsync.
+   * Under load, all nodes hold their reports back and flush them at the same moments. `hasWaitedForBatch` says that
+   * this record was held in that way. The leader may then wait briefly for the batches of the other nodes, and store
+   * them all with one fsync.
    */
   add(record: NewRecord, hasWaitedForBatch: boolean, { resolve, reject }: DeliveryCallbacks): void {
     const appended = this.#appendDirectly(record);

@@ -65,8 +65,8 @@ export function checkGroupName(name: string): void {
 }
 
 /**
- * Throws `invalid-options` if a definition requests a different partitioning than the stream has. `existing` is one of its
- * partitions.
+ * Throws `invalid-options` if a definition requests a different partitioning than the stream has. `existing` is one of
+ * its partitions.
  */
 export function checkSamePartitioning(
   stream: string,
@@ -109,7 +109,10 @@ export function logName(stream: string): string {
   return `stream/${stream}`;
 }
 
-/** Throws `incompatible`, naming the field, when two definitions of one stream differ in more than `copies` and `strict`. */
+/**
+ * Throws `incompatible`, naming the field, when two definitions of one stream differ in more than `copies` and
+ * `strict`.
+ */
 export function checkSameDefinition(stream: string, existing: StreamDefinition, requested: StreamDefinition): void {
   for (const name of ['topics', 'sources', 'retention', 'whenFull', 'sync'] as const) {
     const [existingText, requestedText] = [formatValue(existing[name]), formatValue(requested[name])];

@@ -97,7 +97,10 @@ export class HostedStream {
   readonly #appendDeadLetter: AppendDeadLetter;
   readonly #state: StreamState;
   readonly #settings: StateTable;
-  /** Created on first use, like `#beatJoin`, `#trimHold` and `#lazyConsumers`, so that an idle stream uses little memory. */
+  /**
+   * Created on first use, like `#beatJoin`, `#trimHold` and `#lazyConsumers`, so that an idle stream uses little
+   * memory.
+   */
   #lazyOrigins: Origins | undefined;
   #beatJoin: BeatJoin | undefined;
   /** Suspends the trimming of acknowledged records while a consumer changes its topics. */

@@ -596,7 +596,8 @@ export class NodeStreams implements Streams {
     const key = this.partitions.find(name)[0]?.partition;
     if (key === undefined) return undefined;
     const cached = this.#partitionedHandles.get(name);
-    // `checkSamePartitioning` returns false, and invalidates the handle, if the stream was recreated with other partitions.
+    // `checkSamePartitioning` returns false, and invalidates the handle, if the stream was recreated with other
+    // partitions.
     if (cached?.checkSamePartitioning(key) === true) return cached;
     const access = {
       getHandle: (one: string) => this.#getSingleHandle(one),
@@ -781,8 +782,8 @@ export class NodeStreams implements Streams {
 
   /**
    * Waits until a stream is known, or no node may have it. Returns a node that still may have it when the wait expires.
-   * After each round of queries, `isRoundValid` gets the nodes that are about to create the stream. If it returns false, the
-   * round is repeated.
+   * After each round of queries, `isRoundValid` gets the nodes that are about to create the stream. If it returns
+   * false, the round is repeated.
    */
   async #waitForReplicas(
     name: string,

@@ -1,8 +1,9 @@
 /**
  * Declares the commands `scalebus stream` and `scalebus consumer`, and their HTTP routes. In each operation, `wire` is
  * the RPC method that does the work, `right` the required permission, and `tenants` the translation for a tenant's
- * login. `handleHttp` replaces the default handling of an HTTP request, and `relay` restricts the calls of a command with a
- * login. `commands` names CLI commands with the same purpose, and `differs` documents how the route differs from them.
+ * login. `handleHttp` replaces the default handling of an HTTP request, and `relay` restricts the calls of a command
+ * with a login. `commands` names CLI commands with the same purpose, and `differs` documents how the route differs from
+ * them.
  */
 
 import { ClusterError, readField } from '../../base/errors.js';

@@ -70,7 +70,8 @@ export class Origins {
   #hasScannedOrigins = false;
 
   /**
-   * `corruptionId` identifies the last corruption of the state store. Any row that was written before it may be missing.
+   * `corruptionId` identifies the last corruption of the state store. Any row that was written before it may be
+   * missing.
    */
   constructor(leader: StreamLeader, table: StateTable, corruptionId: number | undefined) {
     this.#leader = leader;

@@ -65,7 +65,10 @@ export class ReplicatedScheduler {
     });
   }
 
-  /** Resolves when two disks or more have the event. Rejects with `disk-full` while the state store of a replica is full. */
+  /**
+   * Resolves when two disks or more have the event. Rejects with `disk-full` while the state store of a replica is
+   * full.
+   */
   async schedule(event: ScheduledEvent, atMs: number): Promise<void> {
     const { placement, instanceId: life } = this.#parts;
     const body = scheduledEventToBytes(event, this.#parts);

@@ -176,8 +176,9 @@ export function findCommonReplicationFactor(
 }
 
 /**
- * Returns the default replication factor of a new stream. A node without a data directory passes no `localNode`, and follows
- * the other nodes. Returns `undefined` while any of them has an older release, which could not hold such replicas.
+ * Returns the default replication factor of a new stream. A node without a data directory passes no `localNode`, and
+ * follows the other nodes. Returns `undefined` while any of them has an older release, which could not hold such
+ * replicas.
  */
 export function findDefaultReplicationFactor(
   localNode: Pick<OtherNode, 'copies'> | undefined,

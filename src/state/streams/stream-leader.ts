@@ -62,7 +62,8 @@ export class StreamLeader {
   #watcher: RecordWatcher | undefined;
   #generations: LogGenerations | undefined;
   /**
-   * The index of recent ids. Like `#newestSequences`, it is created on first use, and is usable once it is in `completeIndexes`.
+   * The index of recent ids. Like `#newestSequences`, it is created on first use, and is usable once it is in
+   * `completeIndexes`.
    */
   #ids: RecentIds | undefined;
   /** The index of each topic's newest sequence, for `expect`. */

@@ -193,8 +193,8 @@ export class StreamRecorder {
   }
 
   /**
-   * Warns about an event that can never be stored. Unlike the warning of `#warnRecordingStopped`, this one is not cleared by the
-   * next stored event. Consumers skip a gap silently, so the warning may be the only sign of the loss.
+   * Warns about an event that can never be stored. Unlike the warning of `#warnRecordingStopped`, this one is not
+   * cleared by the next stored event. Consumers skip a gap silently, so the warning may be the only sign of the loss.
    */
   #warnEventSkipped(topic: string, error: ClusterError): void {
     const { clock, logger, concerns } = this.#parts;

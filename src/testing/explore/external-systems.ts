@@ -122,7 +122,8 @@ export class ExternalSystems {
    */
   #send(call: ExternalCall): Promise<unknown> {
     const { owner, sourceLine: place, system } = call;
-    // The request travels on the clock of the test itself (`testProcess`), so that it arrives even if the calling node dies.
+    // The request travels on the clock of the test itself (`testProcess`), so that it arrives even if the calling node
+    // dies.
     const { clock, random } = this.#time.testProcess;
     // The delay is the same for all calls from this node to this system. A failing run is minimized by repeating it
     // with fewer steps. If each call drew its own delay, removing a step would shift the later calls, and the faults

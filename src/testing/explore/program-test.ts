@@ -7,8 +7,8 @@ import type { NodeOptions } from '../../node/options/node-options.js';
 /** The program that `exploreFaults` runs, and what must hold for it. A check fails if it throws or returns `false`. */
 export interface ProgramTest {
   /**
-   * The setup of each node, by its name. It runs after each start of the node, and the first setups run in this order. Each node has a data directory,
-   * and the cluster has a registry.
+   * The setup of each node, by its name. It runs after each start of the node, and the first setups run in this order.
+   * Each node has a data directory, and the cluster has a registry.
    */
   readonly nodes: Readonly<Record<string, (node: ClusterNode) => unknown>>;
   /** Options for all nodes, or a function that returns them for each name, including `client`. */

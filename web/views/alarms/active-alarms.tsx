@@ -19,7 +19,8 @@ const noteFields = [{ name: 'note', label: 'Note' }];
  * most one alarm for each key, which is the string by which it separates its state and usually names a device. An
  * acknowledged alarm stays active until it clears.
  *
- * `listsManyDevices` is false on the page of a single device, where the table has neither a device column nor checkboxes.
+ * `listsManyDevices` is false on the page of a single device, where the table has neither a device column nor
+ * checkboxes.
  */
 export function ActiveAlarms({
   page: { alarms, partial: isIncomplete },

@@ -53,8 +53,8 @@ export function ModelField(props: ModelFieldProps): VNode {
 }
 
 /**
- * Returns the input element that suits the model's type. `attributes` has its HTML attributes. The value of a select option is
- * the index of the choice, so that its type is preserved.
+ * Returns the input element that suits the model's type. `attributes` has its HTML attributes. The value of a select
+ * option is the index of the choice, so that its type is preserved.
  */
 function toInput(
   attributes: { readonly name: string; readonly required: boolean },

@@ -1,8 +1,8 @@
 /**
  * The forms of the composer, the console's visual rule editor, for each kind of action that a rule can run, such as
  * publishing an event or sending an HTTP request. Each input is bound by its `of` prop to a `YamlCursor`, which reads
- * and edits one field of the rule's YAML text. Emptying an input normally removes its field, which `keepsEmptyField` prevents.
- * `OtherFields` shows the fields for which a form has no input.
+ * and edits one field of the rule's YAML text. Emptying an input normally removes its field, which `keepsEmptyField`
+ * prevents. `OtherFields` shows the fields for which a form has no input.
  */
 import type { VNode } from 'preact';
 import type { ProductModel, ValueModel } from '../../../src/features/devices/api/product.js';

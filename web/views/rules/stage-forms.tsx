@@ -5,8 +5,8 @@
  * result.
  *
  * Each input is bound by its `of` prop to a `YamlCursor`, which reads and edits one field of the rule's YAML text.
- * Emptying an input normally removes its field, which `keepsEmptyField` prevents. For expressions, the composer suggests the
- * values that they can read at their position in the rule.
+ * Emptying an input normally removes its field, which `keepsEmptyField` prevents. For expressions, the composer
+ * suggests the values that they can read at their position in the rule.
  */
 import type { VNode } from 'preact';
 import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';

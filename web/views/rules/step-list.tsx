@@ -92,7 +92,8 @@ interface MoveProps {
   readonly index: number;
   readonly count: number;
   /**
-   * Moves a step. `focusSuffix` is appended to the step's new id to name the element that gets the focus, such as `' up'`.
+   * Moves a step. `focusSuffix` is appended to the step's new id to name the element that gets the focus, such as `'
+   * up'`.
    */
   readonly move: (from: number, to: number, focusSuffix: string) => void;
 }

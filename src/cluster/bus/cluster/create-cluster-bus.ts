@@ -43,7 +43,10 @@ export interface ClusterBus
    * handlers finishes.
    */
   drain(onProgress: () => void): BusDrain;
-  /** Lets peers choose other members of this node's groups. Resolves when no event waits for a member here, or after `timeoutMs`. */
+  /**
+   * Lets peers choose other members of this node's groups. Resolves when no event waits for a member here, or after
+   * `timeoutMs`.
+   */
   leaveGroups(timeoutMs: number): Promise<void>;
   /**
    * Withdraws all subscriptions and responders of this node from the other nodes, so that they stop sending. Resolves

@@ -144,8 +144,8 @@ export class Deliverer {
   }
 
   /**
-   * Returns `undefined`, and reports the error, if the value cannot be decoded. `hasReservedSpace` means that a lossless
-   * subscription has reserved queue space for the event.
+   * Returns `undefined`, and reports the error, if the value cannot be decoded. `hasReservedSpace` means that a
+   * lossless subscription has reserved queue space for the event.
    */
   #decode(peer: Peer, received: ReceivedEvent, hasReservedSpace: boolean): SharedEvent | undefined {
     const { topic, head, bytes, valueStart, valueEnd, decoded } = received;

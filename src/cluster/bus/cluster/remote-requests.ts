@@ -1,5 +1,6 @@
 /**
- * Carries bus requests between nodes. `sendRemoteRequest` is the requester's side, and `serveRequestStream` the responder's.
+ * Carries bus requests between nodes. `sendRemoteRequest` is the requester's side, and `serveRequestStream` the
+ * responder's.
  *
  * A request is one RSocket request-stream: the metadata has the topic and options, the data has the value, and each
  * item is a response. RSocket credit provides backpressure, and the responding node enforces the deadline with its own

@@ -36,7 +36,8 @@ export class LaneConfirms {
 
   /**
    * Registers the confirmation of an event that was accepted with sequence number `number`. A *group* is a set of
-   * subscriptions of which only one gets each event, and `chosenGroups` lists those for which the publisher chose this peer.
+   * subscriptions of which only one gets each event, and `chosenGroups` lists those for which the publisher chose this
+   * peer.
    */
   add(number: number, listener: ConfirmListener, chosenGroups: readonly string[] | undefined): void {
     const pending = this.#levelOf(listener);
@@ -99,8 +100,8 @@ export class LaneConfirms {
   }
 
   /**
-   * Settles all confirmations because the window has ended. With `retainsUnsent`, those of never-sent events are only removed,
-   * because the next window registers them again.
+   * Settles all confirmations because the window has ended. With `retainsUnsent`, those of never-sent events are only
+   * removed, because the next window registers them again.
    */
   end(neverSent: ReadonlySet<ConfirmListener | undefined>, retainsUnsent: boolean): void {
     const all = this.#levels().flatMap((pending) => pending.takeAll());

@@ -65,8 +65,8 @@ export class LaneFrames {
   }
 
   /**
-   * Builds the next frame, leaving its last records in `pendingRecords` for the caller. Returns false if there is nothing to
-   * send.
+   * Builds the next frame, leaving its last records in `pendingRecords` for the caller. Returns false if there is
+   * nothing to send.
    */
   #buildFrame(): boolean {
     const window = this.#window;
@@ -101,8 +101,8 @@ export class LaneFrames {
       pendingRecords.write();
       writeWonHead(frameWriter, event, event.won);
       pendingRecords.add(event.bytes, event.bodyStart, event.end);
-      // Flush now, so that no other record comes between the header and the body. A large event may stay in `pendingRecords`,
-      // because it ends its frame.
+      // Flush now, so that no other record comes between the header and the body. A large event may stay in
+      // `pendingRecords`, because it ends its frame.
       if (pendingRecords.length <= retainedBytesMax) pendingRecords.write();
     }
     if (event.rest !== undefined) pendingRecords.add(event.rest, 0, event.rest.length);

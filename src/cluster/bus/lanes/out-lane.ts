@@ -308,8 +308,8 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /**
-   * Handles the peer's `resume` record. `isWindowKnown` says whether the peer still has this window, and `received` is its last
-   * sequence number.
+   * Handles the peer's `resume` record. `isWindowKnown` says whether the peer still has this window, and `received` is
+   * its last sequence number.
    */
   #resume(isWindowKnown: boolean, received: number): void {
     const stream = this.#stream;
@@ -365,8 +365,8 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /**
-   * Resets the window and reports the unacknowledged events. Returns the never-sent ones. With `retainsUnsent`, they are neither
-   * reported nor settled, so that the next window can take them.
+   * Resets the window and reports the unacknowledged events. Returns the never-sent ones. With `retainsUnsent`, they
+   * are neither reported nor settled, so that the next window can take them.
    */
   #resetWindow(retainsUnsent = false): readonly OutEvent[] {
     const { unknown, unsent } = this.#window.abandon();

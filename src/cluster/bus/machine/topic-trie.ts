@@ -24,9 +24,9 @@ import { TopicScan } from './topic-scan.js';
  * is cached. Each value is passed once, however many of its patterns match.
  *
  * Wildcard patterns are stored in a trie of segments. An *exact* topic, a pattern without wildcards, is in either
- * `#exactWithoutSlot` or `#slots`, never in both. A *slot* is the entry of one topic: it holds its exact values and caches its
- * result, which is valid while the slot has the current `#generation`. Changing a wildcard pattern invalidates all
- * results, and changing an exact topic only its own.
+ * `#exactWithoutSlot` or `#slots`, never in both. A *slot* is the entry of one topic: it holds its exact values and
+ * caches its result, which is valid while the slot has the current `#generation`. Changing a wildcard pattern
+ * invalidates all results, and changing an exact topic only its own.
  *
  * A topic that has no exact value gets a slot only on its second lookup, so that many one-off topics cannot displace
  * useful entries. Such slots are evicted in FIFO order, after which the topic is simply matched again. A slot that
@@ -275,7 +275,9 @@ export class TopicTrie<T extends object, M> {
     return newSlot;
   }
 
-  /** Removes a slot. Generation 0 is never current, so stale references in `#spellings` and `#lastSlot` do not use it. */
+  /**
+   * Removes a slot. Generation 0 is never current, so stale references in `#spellings` and `#lastSlot` do not use it.
+   */
   #drop(slot: Slot<T, M>): void {
     slot.generation = 0;
     this.#slots.delete(slot.topic);
@@ -315,8 +317,9 @@ export class TopicTrie<T extends object, M> {
   }
 
   /**
-   * True if the topic was probably looked up before, according to `#seenHashes`. An occupied entry is replaced only half of
-   * the time: devices report in rotation, so two that share an entry would otherwise displace each other forever.
+   * True if the topic was probably looked up before, according to `#seenHashes`. An occupied entry is replaced only
+   * half of the time: devices report in rotation, so two that share an entry would otherwise displace each other
+   * forever.
    */
   #isRepeated(hash: number): boolean {
     const at = hash & (admissionFilterSize - 1);

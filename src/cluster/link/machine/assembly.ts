@@ -54,7 +54,8 @@ export class Assembly {
   }
 
   /**
-   * Adds a fragment. Returns false if metadata comes after data, or more bytes than announced. The caller has checked the limits.
+   * Adds a fragment. Returns false if metadata comes after data, or more bytes than announced. The caller has checked
+   * the limits.
    */
   add(fragment: PayloadView): boolean {
     if (fragment.metadataLength > 0 && this.#length > this.#metadataBytes) return false;

@@ -16,8 +16,8 @@ export class FlowWindow {
   isOn = false;
   readonly #sharedWindowBytes: number;
   /**
-   * Ring of the values of `#writtenBytes` at each probe. `#sentAt` and `#ackedAtProbe` are parallel to it, and hold the time
-   * and `#ackedBytes` at that probe.
+   * Ring of the values of `#writtenBytes` at each probe. `#sentAt` and `#ackedAtProbe` are parallel to it, and hold the
+   * time and `#ackedBytes` at that probe.
    */
   readonly #writtenAtProbe = new Float64Array(probesMax);
   readonly #sentAt = new Float64Array(probesMax);

@@ -13,7 +13,10 @@ export class FrameWriter {
     this.#buffer = buffer;
   }
 
-  /** A request. `prefix` is a byte before the metadata, or -1 for none. `credit` is the initial request-n, or 0 for types without it. */
+  /**
+   * A request. `prefix` is a byte before the metadata, or -1 for none. `credit` is the initial request-n, or 0 for
+   * types without it.
+   */
   // oxlint-disable-next-line max-params -- an options object here would be an object per frame
   request(id: number, type: number, credit: number, prefix: number, metadata: Uint8Array, data: Uint8Array): void {
     const metadataBytes = metadata.length + (prefix < 0 ? 0 : 1);

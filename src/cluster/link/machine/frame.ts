@@ -47,7 +47,10 @@ export const typeResumeOk = 0x0e;
 /** EXT, frames of extensions. */
 export const typeExt = 0x3f;
 
-/** Extended type of the frame that announces the length of a payload in fragments. Only sent to scalebus peers that support it. */
+/**
+ * Extended type of the frame that announces the length of a payload in fragments. Only sent to scalebus peers that
+ * support it.
+ */
 export const extendedTypeLength = 0x53_42_4c_01;
 
 // Flags; some bits mean something else in SETUP and KEEPALIVE.

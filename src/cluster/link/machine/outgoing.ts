@@ -216,7 +216,10 @@ export class Outgoing {
     this.#waitingStreams.push(stream);
   }
 
-  /** Sends what is encoded, and the next part of long payloads. `whenSent` is called with each stream whose payloads are all sent. */
+  /**
+   * Sends what is encoded, and the next part of long payloads. `whenSent` is called with each stream whose payloads are
+   * all sent.
+   */
   flush(now: MonotonicMs, whenSent: (stream: RsocketStream) => void): void {
     this.#isFlushDue = false;
     if (!this.#longPayloads.isEmpty) this.#writeFragments(now, whenSent);

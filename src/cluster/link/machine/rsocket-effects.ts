@@ -16,7 +16,10 @@ export interface RsocketEffects {
   flushSoon(isLone?: boolean): void;
   /** A client sent SETUP. Accept it, refuse it, or return `'wait'` and call `acceptSetup` or `refuseSetup` later. */
   onSetup(setup: Setup): 'accept' | 'wait' | SetupRefusal;
-  /** The peer sent a request. `stream.payload` is valid only during the call. Returns the sink that listens to the stream. */
+  /**
+   * The peer sent a request. `stream.payload` is valid only during the call. Returns the sink that listens to the
+   * stream.
+   */
   onRequest(stream: IncomingStream): StreamSink;
   /** The peer sent METADATA_PUSH. The payload is valid only during the call. */
   onMetadataPush(payload: PayloadView): void;

@@ -178,8 +178,8 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
   }
 
   /**
-   * Opens a stream. `tag` is a byte that is sent before the metadata, or -1 for none. `'full'`: too many streams or waiting bytes; nothing
-   * was sent.
+   * Opens a stream. `tag` is a byte that is sent before the metadata, or -1 for none. `'full'`: too many streams or
+   * waiting bytes; nothing was sent.
    */
   open(tag: number, request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full' {
     if (this.#state !== 'open') return 'down';

@@ -7,8 +7,8 @@ import { emptyBytes } from '../../../base/bytes.js';
  * parts of a slab.
  *
  * The connection may use the written bytes until its `bufferedBytes` is 0 again. So a slab returns to the pool
- * immediately only if the operating system took everything; otherwise it waits in `#slabsInUse`. An idle connection holds no
- * slab, because a node may have hundreds of connections.
+ * immediately only if the operating system took everything; otherwise it waits in `#slabsInUse`. An idle connection
+ * holds no slab, because a node may have hundreds of connections.
  */
 export class SendBuffer {
   readonly #target: ByteTarget;

@@ -71,7 +71,8 @@ export function decodeSetup(bytes: Uint8Array): Setup | SetupRefusal {
   const lifetimeMs = reader.u32();
   const { unsupportedSetup, rejectedSetup, invalidSetup } = connectionErrorCodes;
   if (reader.ok && major !== majorVersion) return { code: unsupportedSetup, text: 'only RSocket 1.x is supported' };
-  // "A server that does not support resuming operation must reject the SETUP with an ERROR[REJECTED_SETUP]" (Setup Frame, note).
+  // "A server that does not support resuming operation must reject the SETUP with an ERROR[REJECTED_SETUP]" (Setup
+  // Frame, note).
   if (reader.ok && (flags & flagResume) !== 0) return { code: rejectedSetup, text: 'resume is not supported' };
   // A client that requests leases waits for one before its first request, so it would wait forever.
   if (reader.ok && (flags & flagLease) !== 0) return { code: unsupportedSetup, text: 'leases are not supported' };

@@ -165,7 +165,8 @@ export class RsocketStream implements Stream, IncomingStream {
       this.#host.counters.late += 1;
       return;
     }
-    // "If a PAYLOAD is received for a REQUEST_RESPONSE without COMPLETE, assume it is set" (Handling the Unexpected, 5).
+    // "If a PAYLOAD is received for a REQUEST_RESPONSE without COMPLETE, assume it is set" (Handling the Unexpected,
+    // 5).
     const isLast = (flags & flagComplete) !== 0 || this.interaction === 'response';
     if ((flags & flagNext) === 0) {
       if (isLast) this.onRemoteComplete();

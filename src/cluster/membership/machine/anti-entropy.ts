@@ -178,8 +178,8 @@ export class AntiEntropy {
     // this request, learns of the node from the `alive`, and responds to the next one.
     const selfAlive = { kind: 'alive', life: self.life, incarnation: self.incarnation } as const;
     const sync = { kind: 'sync', bits, leaves } as const;
-    // `minLengthFraction` is the fraction of a datagram to which an unencrypted request is padded. The responder limits its
-    // response to a multiple of the request's size, so a full datagram allows the longest one.
+    // `minLengthFraction` is the fraction of a datagram to which an unencrypted request is padded. The responder limits
+    // its response to a multiple of the request's size, so a full datagram allows the longest one.
     this.#outbox.sendRequest(
       { ...peer, minLengthFraction: 1 },
       introduces ? [selfAlive, sync] : [sync, selfAlive],

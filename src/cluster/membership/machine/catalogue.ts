@@ -22,12 +22,12 @@ export interface MemberGeneration {
 }
 
 /**
- * Interns member names and generations (`MemberGeneration`) as numbers. A member table stores these numbers in typed arrays,
- * 13 bytes per member, and looks up the rest here. Nodes that are simulated in one process share one catalogue, which
- * is how 10,000 of them fit into memory.
+ * Interns member names and generations (`MemberGeneration`) as numbers. A member table stores these numbers in typed
+ * arrays, 13 bytes per member, and looks up the rest here. Nodes that are simulated in one process share one catalogue,
+ * which is how 10,000 of them fit into memory.
  *
- * A slot is the number of a name, and a generation number identifies one `MemberGeneration`. Both are reference-counted and
- * reused.
+ * A slot is the number of a name, and a generation number identifies one `MemberGeneration`. Both are reference-counted
+ * and reused.
  */
 export class MemberCatalogue {
   readonly #slots = new Map<string, number>();

@@ -259,8 +259,8 @@ export class Joiner {
   }
 
   /**
-   * Like `#findInTable`, but omits this node's own entry, which does not count before the node is up. Of two new nodes with
-   * the same name, the first to be up wins.
+   * Like `#findInTable`, but omits this node's own entry, which does not count before the node is up. Of two new nodes
+   * with the same name, the first to be up wins.
    */
   #findInTableExceptSelf(name: string): KnownGeneration | undefined {
     return name === this.#deps.parts.self.life.name ? undefined : this.#findInTable(name);

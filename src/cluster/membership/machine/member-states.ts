@@ -140,7 +140,8 @@ export class MemberStates {
 
   /**
    * Applies a report that another node has declared a member failed. With `confirmDeath`, the report alone is not
-   * enough. Until `acceptsFailureReport` finds enough local evidence, it only starts or shortens this node's own suspicion.
+   * enough. Until `acceptsFailureReport` finds enough local evidence, it only starts or shortens this node's own
+   * suspicion.
    */
   onFailedReport(now: MonotonicMs, report: Accusation, out: SwimEffects): void {
     const slot = this.#findSubject(now, 'failed', report, out);

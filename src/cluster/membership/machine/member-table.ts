@@ -21,8 +21,8 @@ export const leafBitsMax = 8;
  * whether a member is suspect. Suspicions end by themselves, and would otherwise make every node request differences
  * while one spreads.
  *
- * Invariant: every change to a live slot is enclosed by `#updateDigest(slot, -1)` and `#updateDigest(slot, 1)`, so the digest and the
- * counts always match the arrays.
+ * Invariant: every change to a live slot is enclosed by `#updateDigest(slot, -1)` and `#updateDigest(slot, 1)`, so the
+ * digest and the counts always match the arrays.
  */
 export class MemberTable {
   readonly #catalogue: MemberCatalogue;

@@ -217,8 +217,8 @@ export class Metadata {
     const offset = index * this.#rangeBytes;
     const request = { kind: 'metadata-wanted', name: table.nameOf(fetch.slot), epoch, version, offset } as const;
     // Without encryption, the responder sends at most four times the length of the request, because a sender address
-    // can be forged. `minLengthFraction` pads the request to 30 % of a datagram, which is enough for a whole range. Slot -1 selects
-    // the wire version for unknown nodes.
+    // can be forged. `minLengthFraction` pads the request to 30 % of a datagram, which is enough for a whole range.
+    // Slot -1 selects the wire version for unknown nodes.
     this.#outbox.sendRequest(
       { address: table.generationOf(sourceSlot).address, slot: -1, minLengthFraction: 0.3 },
       [request],

@@ -50,7 +50,9 @@ export interface Suspicion {
   readonly accusers: string[];
   /** Names of the members that saw the suspect's machine refuse a connection, at most two. */
   readonly refusalWitnesses: string[];
-  /** Number of `refusalWitnesses` that shortens the timeout to `suspicionRefusedMs`: two, or one in a cluster of two. */
+  /**
+   * Number of `refusalWitnesses` that shortens the timeout to `suspicionRefusedMs`: two, or one in a cluster of two.
+   */
   readonly refusalWitnessesNeeded: number;
   /** Name of a member that has already declared the suspect failed. */
   declaredFailedBy: string | undefined;
@@ -99,8 +101,8 @@ export class Suspicions {
   }
 
   /**
-   * Starts a suspicion. `wasWronglyRemoved` is set for a member that was recently declared failed by mistake, and so gets more
-   * time: its minimum timeout is raised to the maximum, but not above the option `patientMaxMs`.
+   * Starts a suspicion. `wasWronglyRemoved` is set for a member that was recently declared failed by mistake, and so
+   * gets more time: its minimum timeout is raised to the maximum, but not above the option `patientMaxMs`.
    */
   start(
     now: MonotonicMs,
@@ -205,8 +207,8 @@ export class Suspicions {
 
   /**
    * Postpones all deadlines by `byMs`, the length of a stall of this node's event loop. No datagram is received during
-   * a stall, so `extendBySilence` may already have added the same period. The caller then sets `wasExtendedForSilence`, and the
-   * latest extension is subtracted, so that the period is not counted twice.
+   * a stall, so `extendBySilence` may already have added the same period. The caller then sets `wasExtendedForSilence`,
+   * and the latest extension is subtracted, so that the period is not counted twice.
    */
   postponeDeadlines(byMs: number, wasExtendedForSilence = false): void {
     for (const suspicion of this.#suspicionsBySlot.values()) {

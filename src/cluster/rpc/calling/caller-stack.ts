@@ -18,8 +18,8 @@ export function rejectAtCaller(method: ClientMethod, error: ClusterError): Promi
 }
 
 /**
- * Rejects with `error`, whose stack then names `frameLabel` and the functions that await the call. V8 finds those functions
- * by following the promises that wait for this one, so no stack has to be captured when a call begins.
+ * Rejects with `error`, whose stack then names `frameLabel` and the functions that await the call. V8 finds those
+ * functions by following the promises that wait for this one, so no stack has to be captured when a call begins.
  */
 export async function rejectAt(frameLabel: string, error: ClusterError): Promise<never> {
   // The promise of the call is resolved with this function's promise, and subscribes to it only one microtask later.

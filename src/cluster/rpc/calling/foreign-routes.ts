@@ -7,7 +7,10 @@ import type { Target } from './target.js';
 /** Returns the routing tag that another RSocket server has for a method. */
 export type ForeignRoute = (service: string, method: string) => string;
 
-/** Writes the metadata of calls to other RSocket servers: composite metadata with a routing tag and the media type of the data. */
+/**
+ * Writes the metadata of calls to other RSocket servers: composite metadata with a routing tag and the media type of
+ * the data.
+ */
 export class ForeignRoutes implements CallRoutes {
   readonly #tagOf: ForeignRoute;
 

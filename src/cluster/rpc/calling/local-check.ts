@@ -30,7 +30,9 @@ export class LocalCheck {
     this.#isResponseUnchecked = !isStrict;
   }
 
-  /** Returns the value for the receiver. With `checkValues`, it throws `invalid-value` for one that could not be sent. */
+  /**
+   * Returns the value for the receiver. With `checkValues`, it throws `invalid-value` for one that could not be sent.
+   */
   passItem(value: unknown): unknown {
     if (!this.#isStrict) return value;
     this.#codec.encode(value);

@@ -12,7 +12,9 @@ export interface ScalecubeHeaders {
   find(metadata: Uint8Array, name: string): unknown;
 }
 
-/** ScaleCube's default: the number of headers, then each name and value with its length. All numbers have four bytes. */
+/**
+ * ScaleCube's default: the number of headers, then each name and value with its length. All numbers have four bytes.
+ */
 export const binaryHeaders: ScalecubeHeaders = {
   write(headers) {
     const writer = new ByteWriter();

@@ -363,8 +363,8 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   }
 
   /**
-   * Ends the call from this side and cancels its attempt. `mayReplaceStack` means that the error belongs to this call alone, so
-   * its stack may be replaced.
+   * Ends the call from this side and cancels its attempt. `mayReplaceStack` means that the error belongs to this call
+   * alone, so its stack may be replaced.
    */
   #terminate(reason: ClusterError, mayReplaceStack = false): void {
     if (this.#ended) return;

@@ -72,7 +72,10 @@ export class TargetPool {
     return this.#reachable;
   }
 
-  /** Chooses the instance for a call, or returns why there is none. One of `excluded` is chosen only when there is no other. */
+  /**
+   * Chooses the instance for a call, or returns why there is none. One of `excluded` is chosen only when there is no
+   * other.
+   */
   choose(options: CallOptions, strategy: Select, now: MonotonicMs, excluded: readonly Target[]): Target | ClusterError {
     let candidates = this.#findCandidates(options);
     if (candidates.length === 0) return this.explainNoTarget(options);

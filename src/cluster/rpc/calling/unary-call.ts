@@ -75,7 +75,8 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     this.#method = method;
     this.#input = input;
     this.#plan = plan;
-    // This reading of the clock is used for the deadline, the choice of an instance and the latency of the first attempt.
+    // This reading of the clock is used for the deadline, the choice of an instance and the latency of the first
+    // attempt.
     this.#begunAt = method.shared.turn.now();
   }
 

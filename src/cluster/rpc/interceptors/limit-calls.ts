@@ -18,7 +18,10 @@ export interface LimitCallsOptions extends MethodSelection {
   readonly now?: () => number;
 }
 
-/** A server interceptor that refuses calls above a rate with `overloaded` and `details.retryAfterMs`. Throws `invalid-options`. */
+/**
+ * A server interceptor that refuses calls above a rate with `overloaded` and `details.retryAfterMs`. Throws
+ * `invalid-options`.
+ */
 export function limitCalls(options: LimitCallsOptions): ServerInterceptor {
   checkOptionNames(options, optionNames, 'limitCalls');
   const { methods, perSecond, burst = Math.ceil(perSecond), keysMax = 10_000 } = options;

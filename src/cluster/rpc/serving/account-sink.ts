@@ -16,8 +16,8 @@ export function creditExceededError(): ClusterError {
  * forwarded. Decoding such a value in one step could block the event loop.
  *
  * It wraps `port`, the normal listener (`StreamSink`) of the call's RSocket stream. Payloads go through a decoding
- * queue, which calls `onValue` with each value. The call starts only when the first value is decoded, and its input ends
- * only after the last.
+ * queue, which calls `onValue` with each value. The call starts only when the first value is decoded, and its input
+ * ends only after the last.
  */
 export class DecodingSink implements StreamSink, ValueReceiver {
   readonly #innerSink: StreamSink;

@@ -70,7 +70,10 @@ export interface Registration {
  */
 const finiteKey = Symbol.for('scalebus.finite');
 
-/** Builds a registration. Throws `invalid-options` when a handler is missing or belongs to no method, and for a malformed name. */
+/**
+ * Builds a registration. Throws `invalid-options` when a handler is missing or belongs to no method, and for a
+ * malformed name.
+ */
 export function createRegistration(
   contract: ServiceContract,
   handlers: object,

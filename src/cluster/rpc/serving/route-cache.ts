@@ -23,7 +23,10 @@ export class RouteCache {
     this.#version = version;
   }
 
-  /** Reads the metadata of a call and remembers its route. Returns `undefined` when it is malformed or has an unknown route. */
+  /**
+   * Reads the metadata of a call and remembers its route. Returns `undefined` when it is malformed or has an unknown
+   * route.
+   */
   read(payload: PayloadView): FoundHead | undefined {
     const { bytes, metadataStart: start, metadataEnd: end } = payload;
     // `plainBytesMax` allows two bytes for the route and three for the time, which is enough for 2^14 routes and half

@@ -339,8 +339,8 @@ export class RpcServer {
   }
 
   /**
-   * Finds the method of a call, or the reason to reject it. Reuses the lookup cached in `cachedRoute` while the registrations
-   * are unchanged.
+   * Finds the method of a call, or the reason to reject it. Reuses the lookup cached in `cachedRoute` while the
+   * registrations are unchanged.
    */
   #findCached(cachedRoute: FoundRoute, kind: MethodKind, head: CallHead, isLocal = false): ServedMethod | ClusterError {
     const { method } = cachedRoute;

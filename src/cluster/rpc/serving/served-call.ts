@@ -84,10 +84,10 @@ export interface ServingContext {
  * async iterable or an Observable. A *pump* moves them to the port as the caller grants credit.
  *
  * Two lifecycles overlap:
- * - The call is optionally queued (`enqueue`, `startQueued`), then started, then ended (`#ended`): by its handler, the caller,
- *   its deadline, the loss of the link or the node's stop.
- * - The handler is entered (`#isHandlerEntered`), and later finished (`isHandled`). A *late* handler is one that still runs
- *   after its call has ended. Its memory is accounted, and it delays the node's stop.
+ * - The call is optionally queued (`enqueue`, `startQueued`), then started, then ended (`#ended`): by its handler, the
+ *   caller, its deadline, the loss of the link or the node's stop.
+ * - The handler is entered (`#isHandlerEntered`), and later finished (`isHandled`). A *late* handler is one that still
+ *   runs after its call has ended. Its memory is accounted, and it delays the node's stop.
  *
  * Invariants:
  * - Nothing is sent to the port after the end.
@@ -457,7 +457,9 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     return this.#inSourceContext(() => this.#lastOf(source));
   }
 
-  /** The last item of an Observable. When the call ends first, the subscription ends too, and the promise stays pending. */
+  /**
+   * The last item of an Observable. When the call ends first, the subscription ends too, and the promise stays pending.
+   */
   #lastOf(source: Observable<unknown>): Promise<unknown> {
     return new Promise((resolve, reject) => {
       let last: { readonly value: unknown } | undefined;

@@ -76,7 +76,8 @@ export class ReaderCursor {
     const latestRevision = this.#part.revision;
     writeHead(writer, version, tableMessages.changes, this.#table);
     writer.varint(this.#sentRevision);
-    // The last revision precedes the rows in the message, so `#findChunkEndRevision` must first work out how many rows fit.
+    // The last revision precedes the rows in the message, so `#findChunkEndRevision` must first work out how many rows
+    // fit.
     const end = this.#findChunkEndRevision(latestRevision);
     writer.varint(end);
     for (let revision = this.#sentRevision + 1; revision <= end; revision += 1) {

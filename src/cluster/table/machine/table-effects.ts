@@ -54,8 +54,8 @@ export interface ReceivedDigest {
 }
 
 /**
- * Number of messages that may be sent now on each of a link's two channels: `rows` for this node's rows, and `responses`
- * for its acknowledgements and pull requests.
+ * Number of messages that may be sent now on each of a link's two channels: `rows` for this node's rows, and
+ * `responses` for its acknowledgements and pull requests.
  */
 export interface PumpCredit {
   readonly rows: number;

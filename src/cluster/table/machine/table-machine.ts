@@ -169,7 +169,10 @@ export class TableMachine {
     }
   }
 
-  /** Sends as many messages as each channel has credit for. Call it after `schedulePump`, and whenever there is new credit. */
+  /**
+   * Sends as many messages as each channel has credit for. Call it after `schedulePump`, and whenever there is new
+   * credit.
+   */
   pump(id: number, credit: PumpCredit, out: TableEffects): void {
     const link = this.#links.get(id);
     if (link === undefined) return;

@@ -36,9 +36,15 @@ export interface BridgePlan {
   readonly settings: BridgeSettings;
   /** The addresses of all servers, without user and password. */
   readonly urls: readonly string[];
-  /** The items of `forwards`. The bridge reads `from`, `localTopic`, `remoteTopic`, `prefix`, `suffix`, `where`, `value`, `key` and `headers`. */
+  /**
+   * The items of `forwards`. The bridge reads `from`, `localTopic`, `remoteTopic`, `prefix`, `suffix`, `where`,
+   * `value`, `key` and `headers`.
+   */
   readonly forwards: readonly BridgeSettings[];
-  /** The items of `subscription`. The bridge reads `to`, `localTopic`, `prefix`, `suffix`, `where`, `value` and `decode`; the connector reads `remoteTopic`. */
+  /**
+   * The items of `subscription`. The bridge reads `to`, `localTopic`, `prefix`, `suffix`, `where`, `value` and
+   * `decode`; the connector reads `remoteTopic`.
+   */
   readonly subscriptions: readonly BridgeSettings[];
 }
 

@@ -17,7 +17,8 @@ export interface ExactTime {
 const isoTimePattern =
   /^(\d{4})-?(\d\d)-?(\d\d)[T ](\d\d):?(\d\d)(?::?(\d\d)(?:[.,](\d+))?)? ?(?:Z|UTC|([+-])([01]\d|2[0-3])(?::?([0-5]\d))?)?$/i;
 /**
- * Matches `yyyyMMddHHmmss`, optionally with milliseconds. As an epoch timestamp, such a number would be after the year 2500.
+ * Matches `yyyyMMddHHmmss`, optionally with milliseconds. As an epoch timestamp, such a number would be after the year
+ * 2500.
  */
 const compactDateTimePattern = /^((?:19|20|21)\d{6})(\d{6})(?:(\d{3})|\.(\d+))?$/;
 

@@ -69,7 +69,10 @@ export class Fields implements BridgeSettings {
   readonly #readKeys = new Set<string>();
   readonly #groups = new Map<string, Fields>();
 
-  /** `sourceStrings` holds the same fields as raw source strings, so that the password `0123` is not read as the number 123. */
+  /**
+   * `sourceStrings` holds the same fields as raw source strings, so that the password `0123` is not read as the number
+   * 123.
+   */
   constructor(path: FieldPath, values: unknown, sourceStrings: unknown, file: FileReading) {
     if (!isRecord(values)) throw secretOptionError(pathToText(path) || 'the bridge', 'give fields with names', values);
     this.#path = path;
@@ -170,7 +173,9 @@ export class Fields implements BridgeSettings {
     return values === undefined ? undefined : this.#openGroup([key], values, readField(this.#sourceStrings, key));
   }
 
-  /** Opens each item of a list as a group. A plain string item stands for a group with only the field `shorthandField`. */
+  /**
+   * Opens each item of a list as a group. A plain string item stands for a group with only the field `shorthandField`.
+   */
   groups(name: string, shorthandField?: string): readonly Fields[] {
     const key = this.#markAsRead(name);
     const items = readField(this.#values, key) ?? [];

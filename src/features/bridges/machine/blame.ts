@@ -118,8 +118,8 @@ export class Blame {
   }
 
   /**
-   * Records that a message has failed in a batch of its own. `hasOtherKeysReady` says whether messages of other keys are ready
-   * to be tried.
+   * Records that a message has failed in a batch of its own. `hasOtherKeysReady` says whether messages of other keys
+   * are ready to be tried.
    */
   failed(nowMs: number, item: BlameItem, reason: string, hasOtherKeysReady: boolean): Verdict {
     const stats = this.#statsOf(item);

@@ -131,8 +131,8 @@ export class Failover {
 
   /**
    * Records a failed attempt or a lost connection. After a stable connection, the server gets one immediate retry,
-   * unless it has requested a delay (`retryAfterMs`) or `isUnresponsive`, which means that it timed out or keeps failing its
-   * batches.
+   * unless it has requested a delay (`retryAfterMs`) or `isUnresponsive`, which means that it timed out or keeps
+   * failing its batches.
    */
   failed(nowMs: number, error: string, isUnresponsive: boolean, retryAfterMs = 0): void {
     const server = this.#servers[this.#current];

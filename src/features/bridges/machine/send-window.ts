@@ -82,8 +82,8 @@ const refusedBackoffSteps = 4;
  * A failure with the flag `needsWitness` likewise drops a message only after another one with its `route` was
  * delivered.
  *
- * Every sequence before `#position` is finished, in `#items`, or in `#unreadRanges`. So each record counts as exactly one of
- * delivered, dropped, waiting and in flight.
+ * Every sequence before `#position` is finished, in `#items`, or in `#unreadRanges`. So each record counts as exactly
+ * one of delivered, dropped, waiting and in flight.
  */
 export class SendWindow<Item extends WindowItem> {
   readonly #rules: SendRules;
@@ -183,7 +183,9 @@ export class SendWindow<Item extends WindowItem> {
     return Math.min(this.#nextReleaseMs, this.#batchAtMs);
   }
 
-  /** Adds the record with the sequence `expectedSequence`. If `canBeSent` is false, the caller must call `drop` for it. */
+  /**
+   * Adds the record with the sequence `expectedSequence`. If `canBeSent` is false, the caller must call `drop` for it.
+   */
   add(nowMs: number, item: Item, canBeSent: boolean): void {
     this.#advance(item.sequence + 1);
     if (item.sequence < this.#initialProgress.sent) item.stage = 'sent';
@@ -269,8 +271,8 @@ export class SendWindow<Item extends WindowItem> {
   }
 
   /**
-   * Removes and returns the oldest message that has failed, even if it is being retried. Ignores the keys in `excludedKeys`.
-   * The caller must call `drop` for it.
+   * Removes and returns the oldest message that has failed, even if it is being retried. Ignores the keys in
+   * `excludedKeys`. The caller must call `drop` for it.
    */
   takeOldestFailed(excludedKeys?: ReadonlySet<string>): Item | undefined {
     const held = [...this.#blockedKeys.values()].flatMap(({ items }) => items);

@@ -85,8 +85,8 @@ class MqttClient {
   }
 
   /**
-   * Removes the bridge's session on the backup server `oldServer`, and resolves with true if there was one. Does not remove
-   * it if `oldServer` shares its sessions with `active`, the server now in use.
+   * Removes the bridge's session on the backup server `oldServer`, and resolves with true if there was one. Does not
+   * remove it if `oldServer` shares its sessions with `active`, the server now in use.
    */
   async endSession(oldServer: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const [bridgeClientId, probeId] = [this.#idOf(context), this.#probeIdOf(context)];
@@ -95,8 +95,8 @@ class MqttClient {
     // Clean up the session that the check has created on `active`. If the check found a session there, leave it: some
     // servers use the user name as the client id, so it may be the bridge's real session.
     if (!isShared) await this.#connectAndClose(active, context, probeId, 'end');
-    // Reconnect to see whether `oldServer` has kept the session from the check. If not, it keeps no sessions at all, and the
-    // bridge has none there.
+    // Reconnect to see whether `oldServer` has kept the session from the check. If not, it keeps no sessions at all,
+    // and the bridge has none there.
     const keepsSessions = !isShared && (await this.#connectAndClose(oldServer, context, probeId, 'keep'));
     await this.#connectAndClose(oldServer, context, probeId, 'end');
     if (!keepsSessions) return false;
@@ -107,8 +107,8 @@ class MqttClient {
   }
 
   /**
-   * The sharing check: creates a session under the probe's client id on `oldServer`, and resolves with true if `active` has
-   * it too. Leaves that session on both servers.
+   * The sharing check: creates a session under the probe's client id on `oldServer`, and resolves with true if `active`
+   * has it too. Leaves that session on both servers.
    */
   async #testSharedSessions(oldServer: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const probeId = this.#probeIdOf(context);
@@ -141,8 +141,8 @@ class MqttClient {
   }
 
   /**
-   * Connects without a will, and disconnects. `sessionAction` says whether the session is kept or removed. Resolves with the
-   * server's Session Present flag.
+   * Connects without a will, and disconnects. `sessionAction` says whether the session is kept or removed. Resolves
+   * with the server's Session Present flag.
    */
   async #connectAndClose(
     server: BridgeServer,

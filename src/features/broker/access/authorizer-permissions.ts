@@ -118,8 +118,8 @@ export class AuthorizerPermissions {
   }
 
   /**
-   * Fetches the decisions for `requested`, and drops older ones that are not in `subscribed`. Resolves with whether the service
-   * has responded.
+   * Fetches the decisions for `requested`, and drops older ones that are not in `subscribed`. Resolves with whether the
+   * service has responded.
    */
   async prepareFilters(
     requested: readonly SubscribeAttempt[],

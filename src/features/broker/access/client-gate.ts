@@ -220,8 +220,8 @@ export class ClientGate {
   }
 
   /**
-   * Turns the result of a login into the verdict. `revocationCount` is `revocations.count` from before the login began, so that a
-   * revocation during the check is noticed.
+   * Turns the result of a login into the verdict. `revocationCount` is `revocations.count` from before the login began,
+   * so that a revocation during the check is noticed.
    */
   #toVerdict(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, revocationCount: number): Verdict {
     if (admission.kind === 'refused') return admission;

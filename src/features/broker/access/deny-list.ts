@@ -10,7 +10,9 @@ import type { Revocation } from '../../../cluster/access/revocations.js';
 /** Which clients a broker refuses. */
 export interface DenyTarget {
   readonly by: 'client' | 'user' | 'address' | 'client-pattern' | 'user-pattern';
-  /** A client id, a user, an IP address or a range such as `10.0.0.0/8`, or a pattern in which `*` stands for any text. */
+  /**
+   * A client id, a user, an IP address or a range such as `10.0.0.0/8`, or a pattern in which `*` stands for any text.
+   */
   readonly value: string;
 }
 

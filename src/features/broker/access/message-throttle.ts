@@ -44,7 +44,9 @@ const closedWaitMsMax = 30_000;
  */
 export class MessageThrottle {
   readonly #deps: ThrottleDeps;
-  /** The current wait. `resumeEarly` lets the packet continue, and is set only when waiting for the tenant's time slice. */
+  /**
+   * The current wait. `resumeEarly` lets the packet continue, and is set only when waiting for the tenant's time slice.
+   */
   #pause: { readonly untilMs: number; readonly cancel: CancelTimer; readonly resumeEarly?: () => void } | undefined;
   /**
    * Packets pass regardless of the normal limit of their tenant's time slice, until the slice has this many deliveries.

@@ -59,8 +59,8 @@ export class WatchedAcls {
         { why: 'its rights have changed', keepsSessions: true },
       );
     };
-    // `onFileChanged` runs on every change. The second callback runs only once the file has stopped changing, and only it ends
-    // sessions. That deletes their messages for good, so it must not happen because of a half-written file.
+    // `onFileChanged` runs on every change. The second callback runs only once the file has stopped changing, and only
+    // it ends sessions. That deletes their messages for good, so it must not happen because of a half-written file.
     let stableFile = file;
     await files.watch([path], onFileChanged, () => {
       const hasForbiddenFilter = findLostFilters(stableFile, file);

@@ -150,8 +150,8 @@ export class MessageRoutes {
   }
 
   /**
-   * Once the slots have stored a message, routes it to the shared subscriptions that became known meanwhile. `alreadyRouted`
-   * are those that already have it.
+   * Once the slots have stored a message, routes it to the shared subscriptions that became known meanwhile.
+   * `alreadyRouted` are those that already have it.
    *
    * This covers the return of an absent node whose sessions have a shared subscription. The slot stops buffering
    * messages for those sessions when the node is back, but this broker may have looked up the subscriptions just

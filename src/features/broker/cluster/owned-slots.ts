@@ -131,8 +131,8 @@ export class OwnedSlots {
   /** Runs the loads that take several turns. */
   readonly #loadQueue: SliceQueue;
   /**
-   * Schedules the later parts of long requests. It is separate from `#loadQueue`, so that requests do not wait for a slot
-   * to load.
+   * Schedules the later parts of long requests. It is separate from `#loadQueue`, so that requests do not wait for a
+   * slot to load.
    */
   readonly #requestQueue: SliceQueue;
   /** Limits the load steps per turn. All slots share it, because many can arrive in the same turn. */

@@ -242,7 +242,8 @@ export class SlotOutbox {
       slots: queues.map(({ slot }) => slot),
       commands,
     });
-    // The owner may apply only the first commands. `lastApplied` is the number of the last one that it has responded to, or 0.
+    // The owner may apply only the first commands. `lastApplied` is the number of the last one that it has responded
+    // to, or 0.
     const lastApplied = commands[(reply?.answers.length ?? 0) - 1]?.number ?? 0;
     const confirmed = new Set(reply?.confirmed);
     if (confirmed.size < queues.length) counters.slotRetries += 1;

@@ -417,8 +417,8 @@ export class DeviceView implements DeviceClient {
   }
 
   /**
-   * Called when the connection has ended. `code` is the reason code if the broker ended it, and `isNormalDisconnect` is true if
-   * the client disconnected normally. `will` is set if its will is due.
+   * Called when the connection has ended. `code` is the reason code if the broker ended it, and `isNormalDisconnect` is
+   * true if the client disconnected normally. `will` is set if its will is due.
    */
   end(code: number | undefined, isNormalDisconnect: boolean, will: MessageFields | undefined): void {
     this.#hasEnded = true;

@@ -26,7 +26,10 @@ export interface ChannelOwner {
   onInvalidPacket(error: 'malformed' | 'too-large'): void;
   /** Called when all buffered bytes have been sent. */
   onDrain?(): void;
-  /** Called when nothing has arrived for the time that was passed to `setSilenceTimeout`. The owner MUST close the channel. */
+  /**
+   * Called when nothing has arrived for the time that was passed to `setSilenceTimeout`. The owner MUST close the
+   * channel.
+   */
   onSilence(): void;
   /**
    * Called when the connection has ended while received packets are still unprocessed. They are still delivered,

@@ -53,8 +53,8 @@ export interface MqttClientDeps extends Pick<DeviceClient, 'clientId' | 'user' |
 
 /**
  * One client of a gateway after its CONNACK. `GatewayServer` creates it, and it adapts the packets of the connection to
- * the `DeviceClient` interface. `MqttIncoming` handles inbound messages, and a `CommandWindow` the outbound ones at QoS 1.
- * There is no stored session: subscriptions and unacknowledged commands end with the connection.
+ * the `DeviceClient` interface. `MqttIncoming` handles inbound messages, and a `CommandWindow` the outbound ones at QoS
+ * 1. There is no stored session: subscriptions and unacknowledged commands end with the connection.
  *
  * The client is connected until `#end` runs, which happens once. That rejects the pending commands, delivers the will
  * unless the client sent a normal DISCONNECT, and then notifies the handlers.

@@ -9,7 +9,10 @@ import { mqttGatewayLimits } from '../options.js';
 export interface MqttOptions extends Given<typeof mqttGatewayLimits> {
   /** The address to listen on. Port 0 takes any free port. */
   readonly listen: Address;
-  /** Decides which clients may connect. Without it, the listener accepts only loopback addresses, unless `insecure` is true. */
+  /**
+   * Decides which clients may connect. Without it, the listener accepts only loopback addresses, unless `insecure` is
+   * true.
+   */
   readonly authenticate?: Authenticate;
   readonly insecure?: boolean;
 }
@@ -20,7 +23,9 @@ export interface ResolvedMqttOptions extends Resolved<typeof mqttGatewayLimits> 
   readonly authenticate: Authenticate | undefined;
 }
 
-/** Applies defaults and checks all values. Throws `invalid-options` or `insecure-address` with the name of the option. */
+/**
+ * Applies defaults and checks all values. Throws `invalid-options` or `insecure-address` with the name of the option.
+ */
 export function resolveMqttOptions({
   listen,
   authenticate,

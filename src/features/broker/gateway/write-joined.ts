@@ -2,7 +2,9 @@ import type { Connection } from '../../../io/transport/connections.js';
 
 const sharedBufferBytes = 65_536;
 let sharedBuffer = new ArrayBuffer(sharedBufferBytes);
-/** Start of the free part of `sharedBuffer`. The bytes before it belong to writes that could not be sent immediately. */
+/**
+ * Start of the free part of `sharedBuffer`. The bytes before it belong to writes that could not be sent immediately.
+ */
 let freeOffset = 0;
 /** Largest typed array that V8 keeps on its heap. It must move such an array off the heap before the OS can read it. */
 const inHeapBytesMax = 64;
@@ -11,8 +13,8 @@ let views: (Buffer | undefined)[] = [];
 
 /**
  * Writes the MQTT packets that have collected for a connection in one system call. `length` is their total size. The OS
- * usually accepts a write immediately, so all connections join their packets in the same buffer, `sharedBuffer`, which saves
- * an allocation per write.
+ * usually accepts a write immediately, so all connections join their packets in the same buffer, `sharedBuffer`, which
+ * saves an allocation per write.
  */
 export function writeJoined(connection: Connection, packets: readonly Uint8Array[], length: number): void {
   const [first] = packets;
@@ -21,8 +23,8 @@ export function writeJoined(connection: Connection, packets: readonly Uint8Array
   // view of `sharedBuffer` would keep all 64 KiB alive, and a client that never reads could pin many of them.
   const usesSharedBuffer = !isLarge && connection.bufferedBytes < 1;
   // If there is only one packet, it is usually written without copying. There are two exceptions. A tiny one is cheaper
-  // to copy into `sharedBuffer` (see `inHeapBytesMax`). And a small one that has to wait is copied, because it may be a view
-  // that keeps a much larger buffer alive.
+  // to copy into `sharedBuffer` (see `inHeapBytesMax`). And a small one that has to wait is copied, because it may be a
+  // view that keeps a much larger buffer alive.
   if (first?.length === length && (isLarge || (usesSharedBuffer && length > inHeapBytesMax))) {
     return connection.write(first);
   }

@@ -43,7 +43,9 @@ export const jwtLoginFields = fields({
   audience: text(),
   /** How long a token is accepted before its `nbf` and after its `exp`. @defaultValue 1m before `nbf`, and no time after `exp` */
   clockToleranceMs: duration({ min: 0, max: '1d' }),
-  /** The claim that holds the user name, as a string or an integer. Use dots for nested claims, as in `device.serial`. */
+  /**
+   * The claim that holds the user name, as a string or an integer. Use dots for nested claims, as in `device.serial`.
+   */
   userClaim: text({ defaultValue: 'sub' }),
   /** A claim that must equal the client id. */
   clientIdClaim: text(),
@@ -66,7 +68,10 @@ export type RunQuery = (sql: string, values: readonly string[]) => readonly unkn
 
 /** Users are rows of a table. `${username}` and `${clientid}` in a query become parameters. */
 export const sqlLoginFields = fields({
-  /** `postgres://…` with the package `pg`, or `mysql://…` or `mariadb://…` with `mysql2`. A program can pass a function for any other database. */
+  /**
+   * `postgres://…` with the package `pg`, or `mysql://…` or `mariadb://…` with `mysql2`. A program can pass a function
+   * for any other database.
+   */
   database: either([database, callback<RunQuery>()], { required: true }),
   /** TLS options for the database. @defaultValue determined by the URL */
   tls: clientTls,

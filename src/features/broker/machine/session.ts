@@ -42,7 +42,10 @@ export interface SessionLink {
   readonly aheadMax?: number;
   /** True while too many bytes wait for the client. `Session.proceed` MUST be called when that ends. */
   readonly isFull: boolean;
-  /** Sends PUBLISH. Returns false if the packet is larger than the client accepts: it then counts as delivered (MQTT 5, 3.1.2.11.4). */
+  /**
+   * Sends PUBLISH. Returns false if the packet is larger than the client accepts: it then counts as delivered (MQTT 5,
+   * 3.1.2.11.4).
+   */
   publish(delivery: Delivery, dup: boolean): boolean;
   /** Sends PUBREL. */
   release(packetId: number): void;
@@ -288,8 +291,8 @@ export class Session {
   }
 
   /**
-   * Removes and returns the messages of the shared subscriptions for which `shouldRemove` is true, so that another member can
-   * get them. A QoS 2 message that was sent stays, because the client may have it (4.8.2).
+   * Removes and returns the messages of the shared subscriptions for which `shouldRemove` is true, so that another
+   * member can get them. A QoS 2 message that was sent stays, because the client may have it (4.8.2).
    */
   takeShared(shouldRemove: (shared: string) => boolean): Delivery[] {
     const removed: Delivery[] = [];
@@ -534,8 +537,8 @@ export class Session {
   }
 
   /**
-   * Charges the memory of a message's properties and topic. Many sessions can share a message, so `countSharedMessage` counts it
-   * only once for each user or tenant.
+   * Charges the memory of a message's properties and topic. Many sessions can share a message, so `countSharedMessage`
+   * counts it only once for each user or tenant.
    */
   #chargeProperties({ message }: Delivery, sign: 1 | -1): void {
     const textBytes = message.propertyBytes + 2 * message.topic.length;

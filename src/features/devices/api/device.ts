@@ -16,8 +16,8 @@ import type { LoginPass } from './login-pass.js';
 import type { DeviceServiceResponse, DeviceServiceRequest } from './service-requests.js';
 
 /**
- * A listener for one device transport: MQTT, TCP, HTTP, CoAP. It gets `Connections` instead of opening sockets, so that it also runs in
- * the simulator. It knows packets and clients, but no devices and no bus topics.
+ * A listener for one device transport: MQTT, TCP, HTTP, CoAP. It gets `Connections` instead of opening sockets, so that
+ * it also runs in the simulator. It knows packets and clients, but no devices and no bus topics.
  */
 export interface NetworkComponent {
   readonly kind: string;
@@ -29,15 +29,15 @@ export interface NetworkComponent {
    */
   readonly isShared?: boolean;
   /**
-   * Starts to listen and calls `accept` for each admitted client. `accept` MUST call `client.listen` before it returns and MUST NOT throw.
-   * Rejects with `address-in-use`, `unavailable` or `insecure-address`; nothing stays open then.
+   * Starts to listen and calls `accept` for each admitted client. `accept` MUST call `client.listen` before it returns
+   * and MUST NOT throw. Rejects with `address-in-use`, `unavailable` or `insecure-address`; nothing stays open then.
    */
   start(accept: (client: DeviceClient) => void): Promise<void>;
   /** Disconnects every client and stops listening, within a limited time. Idempotent. */
   stop(): Promise<void>;
   /**
-   * Optional counters for statistics and metrics, by name. All of them only grow, except for `connections` and `clients`, which are the open
-   * connections and the connected clients.
+   * Optional counters for statistics and metrics, by name. All of them only grow, except for `connections` and
+   * `clients`, which are the open connections and the connected clients.
    */
   stats?(): Readonly<Record<string, number>>;
 }
@@ -50,7 +50,10 @@ export interface DeviceClient {
   readonly remote: string;
   /** The user name that the client gave. It is verified only if the component authenticates clients. */
   readonly user: string | undefined;
-  /** Set if the client is not a connection of the device (UDP, HTTP, another broker): a device is online this long after each message. */
+  /**
+   * Set if the client is not a connection of the device (UDP, HTTP, another broker): a device is online this long after
+   * each message.
+   */
   readonly onlineForMs?: number | undefined;
   /** Maximum number of devices that the client can carry, if it differs from the default. */
   readonly devicesMax?: number | undefined;
@@ -84,14 +87,17 @@ export interface DeviceClient {
   /** Sets the handlers for everything that happens on this connection. Called once. */
   listen(handlers: DeviceClientHandlers): void;
   /**
-   * Sends a message to the client, which must have subscribed to its topic. Resolves when the client has acknowledged it (QoS 1), or when
-   * the connection has taken the bytes (QoS 0).
+   * Sends a message to the client, which must have subscribed to its topic. Resolves when the client has acknowledged
+   * it (QoS 1), or when the connection has taken the bytes (QoS 0).
    *
-   * Rejects with `unavailable` (no subscription, or disconnected), `overloaded` (full queue) or `too-large`: the message was not sent.
-   * Rejects with `link-lost` when the client disconnects before it acknowledges, and with `rejected` when it refuses the message.
+   * Rejects with `unavailable` (no subscription, or disconnected), `overloaded` (full queue) or `too-large`: the
+   * message was not sent. Rejects with `link-lost` when the client disconnects before it acknowledges, and with
+   * `rejected` when it refuses the message.
    */
   send(message: TransportMessage): Promise<void>;
-  /** How the client has subscribed to the topic of a command; `none` if it has not. Without this method, `send` decides. */
+  /**
+   * How the client has subscribed to the topic of a command; `none` if it has not. Without this method, `send` decides.
+   */
   findSubscription?(topic: string): 'plain' | 'shared' | 'none';
   /** On a broker, asynchronously passes retained messages to the gateway, as if this client had sent them. */
   replayRetained?(query: RetainedWish): void;
@@ -158,8 +164,9 @@ export type CloseReason = 'taken-over' | 'not-authorized' | 'overloaded' | 'stop
 /** Handlers for the events of one client's connection. None of them may throw. */
 export interface DeviceClientHandlers {
   /**
-   * A message from the client. Its payload is valid only during the call. The result decides how the transport acknowledges the message;
-   * a promise delays the acknowledgement. After `retry` the component closes the connection, so that the device sends the message again.
+   * A message from the client. Its payload is valid only during the call. The result decides how the transport
+   * acknowledges the message; a promise delays the acknowledgement. After `retry` the component closes the connection,
+   * so that the device sends the message again.
    */
   onMessage(message: TransportMessage): MessageOutcome | Promise<MessageOutcome>;
   /**
@@ -285,7 +292,10 @@ export interface Framing {
   readonly delimiter?: string | Uint8Array | readonly number[];
   /** The field in each frame that says how long the frame is. */
   readonly length?: LengthField;
-  /** Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end the connection. */
+  /**
+   * Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end
+   * the connection.
+   */
   readonly measure?: (bytes: Uint8Array) => number | undefined;
   /** Each frame begins with these bytes. Others between frames, such as the heartbeat of a modem, are skipped. */
   readonly start?: string | Uint8Array | readonly number[];
@@ -360,7 +370,9 @@ export interface DeviceLogin {
   readonly device: DeviceRef;
   /** The secret, if the client sends it as it is. */
   readonly secret?: string | undefined;
-  /** For a client that sends a signature: checks it with the stored secrets of the device, by name. It MUST NOT throw. */
+  /**
+   * For a client that sends a signature: checks it with the stored secrets of the device, by name. It MUST NOT throw.
+   */
   readonly verify?: ((secrets: Readonly<Record<string, string>>, nowMs: number) => boolean) | undefined;
 }
 
@@ -454,7 +466,10 @@ export interface EncodedCommand extends TransportMessage {
    * 'id'
    */
   readonly reply?: 'id' | 'next' | 'none' | undefined;
-  /** The id that the reply has, if the device cannot repeat `command.id`. It MUST differ among the open commands of the device. */
+  /**
+   * The id that the reply has, if the device cannot repeat `command.id`. It MUST differ among the open commands of the
+   * device.
+   */
   readonly commandId?: string | undefined;
   /** Longest wait for the reply, if it is shorter than the gateway's. */
   readonly timeoutMs?: number | undefined;
@@ -498,7 +513,10 @@ export interface DeviceFault {
  */
 export interface DeviceProtocol {
   readonly name: string;
-  /** The MQTT topic filters that a client of another broker subscribes to. With them, frames of TCP, UDP and WebSocket are `TOPIC PAYLOAD`. */
+  /**
+   * The MQTT topic filters that a client of another broker subscribes to. With them, frames of TCP, UDP and WebSocket
+   * are `TOPIC PAYLOAD`.
+   */
   readonly filters?: readonly string[] | undefined;
   /** Which device each of its MQTT topics belongs to; the first entry that matches counts. */
   readonly topics?: readonly TopicOwner[] | undefined;
@@ -579,8 +597,8 @@ export interface DeviceSession {
 export interface Sessions {
   readonly size: number;
   /**
-   * Opens a session and replaces the device's earlier one. If the same client already has the session, returns that one. Returns
-   * `undefined` and changes nothing if the table is full.
+   * Opens a session and replaces the device's earlier one. If the same client already has the session, returns that
+   * one. Returns `undefined` and changes nothing if the table is full.
    */
   open(device: DeviceRef, client: DeviceClient): DeviceSession | undefined;
   /** Whether `open` has capacity for a device that has no session. */
@@ -595,7 +613,10 @@ export interface Sessions {
   listen(listener: (event: SessionEvent) => void): Unlisten;
 }
 
-/** For one device, `opened` and `closed` alternate. When another client takes the device over, there is one `replaced` instead. */
+/**
+ * For one device, `opened` and `closed` alternate. When another client takes the device over, there is one `replaced`
+ * instead.
+ */
 export type SessionEvent =
   | { readonly kind: 'opened'; readonly session: DeviceSession }
   | { readonly kind: 'closed'; readonly session: DeviceSession }

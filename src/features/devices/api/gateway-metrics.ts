@@ -8,8 +8,9 @@ export const acknowledgementBuckets: readonly number[] = [
 /** The metrics of gateways. */
 export const gatewayMetrics = {
   /**
-   * `published`, `messagesRefused`, `filtersRefused`, `online`, `offline`, `takenOver`, `moved`, `commands`, `commandsAnswered`, `commandsFailed`,
-   * `repliesLate`, `repliesUnknown`, `answersFailed`, `questionsAnswered`, `questionsFailed`.
+   * `published`, `messagesRefused`, `filtersRefused`, `online`, `offline`, `takenOver`, `moved`, `commands`,
+   * `commandsAnswered`, `commandsFailed`, `repliesLate`, `repliesUnknown`, `answersFailed`, `questionsAnswered`,
+   * `questionsFailed`.
    */
   events: declareCounter<'transport' | 'address' | 'event'>(
     'scalebus_gateway_events_total',
@@ -31,10 +32,11 @@ export const gatewayMetrics = {
 /** The metrics of the listeners of gateways and of the broker. */
 export const networkMetrics = {
   /**
-   * For MQTT: `accepted`, `refused`, `overLimit`, `postponed`, `takenOver`, `malformed`, `tooLarge`, `connectTimeouts`, `keepAliveTimeouts`,
-   * `ackTimeouts`, `messagesIn`, `messagesOut`, `messagesRefused`, `outgoingDropped`, `acksUnknown`, `headersDropped`, `retainIgnored`, and at the
-   * broker `handshakesFailed`. For other transports: `accepted`, `received`, `sent`, `dropped`, `repeated`, `malformed`, `timedOut`, `notAuthorized`,
-   * `overloaded`, `dialsFailed`, `requestsFailed`.
+   * For MQTT: `accepted`, `refused`, `overLimit`, `postponed`, `takenOver`, `malformed`, `tooLarge`, `connectTimeouts`,
+   * `keepAliveTimeouts`, `ackTimeouts`, `messagesIn`, `messagesOut`, `messagesRefused`, `outgoingDropped`,
+   * `acksUnknown`, `headersDropped`, `retainIgnored`, and at the broker `handshakesFailed`. For other transports:
+   * `accepted`, `received`, `sent`, `dropped`, `repeated`, `malformed`, `timedOut`, `notAuthorized`, `overloaded`,
+   * `dialsFailed`, `requestsFailed`.
    */
   events: declareCounter<'transport' | 'address' | 'event'>(
     'scalebus_network_events_total',

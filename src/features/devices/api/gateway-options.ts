@@ -6,9 +6,10 @@ import { quotaFields } from '../../../cluster/access/quota-fields.js';
 /** How a gateway behaves. */
 export const gatewayLimits = fields({
   /**
-   * When a device's QoS 1 message is acknowledged. `accepted`: as soon as this node's bus has accepted it. `written`, `delivered` and
-   * `handled` are the levels of `publishConfirmed`: they cost a round trip, and the device sends an unconfirmed message again.
-   * With the node option `copies` it also waits, for up to 20 s, until all streams, bridges and rules have the message.
+   * When a device's QoS 1 message is acknowledged. `accepted`: as soon as this node's bus has accepted it. `written`,
+   * `delivered` and `handled` are the levels of `publishConfirmed`: they cost a round trip, and the device sends an
+   * unconfirmed message again. With the node option `copies` it also waits, for up to 20 s, until all streams, bridges
+   * and rules have the message.
    */
   acknowledge: choice(['accepted', 'written', 'delivered', 'handled'], { defaultValue: 'accepted' }),
   /** Timeout for a confirmation. 1s to 30s is sensible. */
@@ -19,7 +20,10 @@ export const gatewayLimits = fields({
   commandsPerDeviceMax: count({ defaultValue: 32 }),
   /** Maximum number of pending commands across all devices of this gateway. */
   commandsMax: count({ defaultValue: 10_000 }),
-  /** Resource limits per user on this listener. Anonymous clients share one quota. In a broker, the broker's `quotas` apply instead. */
+  /**
+   * Resource limits per user on this listener. Anonymous clients share one quota. In a broker, the broker's `quotas`
+   * apply instead.
+   */
   quotas: quotaFields,
 });
 

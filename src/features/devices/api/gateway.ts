@@ -59,14 +59,17 @@ export interface NodeGateway {
   readonly address: string;
   /** Starts to listen. Rejects with `address-in-use`. */
   start(): Promise<void>;
-  /** Disconnects every device and stops listening. Idempotent. A node stops its gateways when its handlers have ended. */
+  /**
+   * Disconnects every device and stops listening. Idempotent. A node stops its gateways when its handlers have ended.
+   */
   stop(): Promise<void>;
   /** Returns the counters of the gateway and of its component, and the last message that was refused. */
   stats(): GatewayStats;
 }
 
 /**
- * Connects devices to a running node, by any transport and protocol. Throws `invalid-options`, `not-started` or `stopped`.
+ * Connects devices to a running node, by any transport and protocol. Throws `invalid-options`, `not-started` or
+ * `stopped`.
  *
  * @example
  * const gateway = createGateway(node, { component: new SerialPort('/dev/ttyUSB0'), protocol: new MeterProtocol() });
@@ -196,9 +199,9 @@ export async function openGateway(
     const { device, secret, verify } = deviceLogin;
     const account = `${device.product}/${device.id}`;
     const bytes = secret === undefined || verify !== undefined ? undefined : textToBytes(secret);
-    // A login with a secret or a signature goes through the node's protection against password guessing. `isSecretCorrect`
-    // tells it whether the secret was correct (`undefined` if unknown), and `held` gives the verdict for an attempt
-    // that it throttles.
+    // A login with a secret or a signature goes through the node's protection against password guessing.
+    // `isSecretCorrect` tells it whether the secret was correct (`undefined` if unknown), and `held` gives the verdict
+    // for an attempt that it throttles.
     const verdict = await ((secret ?? verify) === undefined
       ? devices.login(deviceLogin)
       : guessesOf(node).guard({ way: 'devices', remote, account, secret: bytes }, () => devices.login(deviceLogin), {

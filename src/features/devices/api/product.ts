@@ -52,7 +52,10 @@ export interface ThingModel {
   readonly commands?: Readonly<Record<string, CommandModel>>;
 }
 
-/** How the cluster treats the devices of a product. For a missing field, and without a product, the default of the gateway applies. */
+/**
+ * How the cluster treats the devices of a product. For a missing field, and without a product, the default of the
+ * gateway applies.
+ */
 export interface ProductPolicy {
   /** Whether a message with an invalid value is accepted and counted, or refused. @defaultValue 'count' */
   readonly ifInvalid?: 'count' | 'refuse';

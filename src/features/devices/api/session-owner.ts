@@ -64,7 +64,10 @@ export interface SessionGrant {
 
 /** The MQTT features that a client may use. MQTT 5 clients are informed before they send anything. */
 export interface SessionFeatures {
-  /** Messages with the retain flag reach the owner with it. Without this feature they are treated as plain messages and counted. */
+  /**
+   * Messages with the retain flag reach the owner with it. Without this feature they are treated as plain messages and
+   * counted.
+   */
   readonly retain: boolean;
   /** The owner gets filters that begin with `$share/`. Without this feature they are refused. */
   readonly sharedSubscriptions: boolean;

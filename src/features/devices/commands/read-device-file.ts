@@ -464,8 +464,8 @@ function invalid(message: string): ClusterError {
 const rowFields: ReadonlySet<string> = new Set(['device', 'entry']);
 
 /**
- * Parses JSON in a device file. Invalid JSON throws with the message `errorMessage`, because the parser's own message may quote
- * a secret.
+ * Parses JSON in a device file. Invalid JSON throws with the message `errorMessage`, because the parser's own message
+ * may quote a secret.
  */
 function readJsonText(text: string, errorMessage: string): unknown {
   try {

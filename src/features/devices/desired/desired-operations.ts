@@ -48,8 +48,8 @@ const syncOptions = {
  * devices until they report them. A target is a device, a product or a label.
  *
  * Each operation is served by an RPC method (`wire`). The caller's account may be limited to some devices, so its
- * selectors are added to the input as `scope`: by `toMethodInput` for an HTTP request, and by `relay` for the RPC call of an
- * outside client.
+ * selectors are added to the input as `scope`: by `toMethodInput` for an HTTP request, and by `relay` for the RPC call
+ * of an outside client.
  */
 export const desiredOperations = [
   defineOperation({

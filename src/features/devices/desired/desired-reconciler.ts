@@ -65,7 +65,9 @@ export class DesiredReconciler implements DesiredStateUpdater {
   #seenProductChanges: number;
   /** Slots with a running walk. The value is true if the slot was stale when the walk began. */
   readonly #walking = new Map<number, boolean>();
-  /** Slots to walk when `#deferredAlarm` fires: they have devices that did not fit into `#due`, or their walk failed. */
+  /**
+   * Slots to walk when `#deferredAlarm` fires: they have devices that did not fit into `#due`, or their walk failed.
+   */
   readonly #deferredSlots = new Set<number>();
   /** Timer for `#startDueWork`. It is set to a monotonic time, so `set(0)` means as soon as possible. */
   readonly #alarm: Alarm;

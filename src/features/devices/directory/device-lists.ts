@@ -135,8 +135,8 @@ async function countByState(sources: ListSources, filter: ScopedFilter): Promise
 }
 
 /**
- * Collects the responses of the nodes. `uncoveredSlots` lists the slots that no response covers, because they are moving between
- * nodes, or their node has failed or runs an earlier release. The caller queries those individually.
+ * Collects the responses of the nodes. `uncoveredSlots` lists the slots that no response covers, because they are
+ * moving between nodes, or their node has failed or runs an earlier release. The caller queries those individually.
  */
 async function collectResponses<NodeResponse extends { readonly slots: readonly number[] }>(
   { context, owners }: ListSources,

@@ -102,8 +102,8 @@ export interface RecordHeader {
 const states = [undefined, 'online', 'offline', 'silent', 'unknown'] as const;
 const format = 1;
 /**
- * The header has the format (1 byte), flags (1 byte: bit 0 `hasQueuedCommands`, bit 1 `hasEntry`, bits 2 to 4 the state), and
- * then `holderHash`, `version`, `revision` and `changedS` with 4 bytes each.
+ * The header has the format (1 byte), flags (1 byte: bit 0 `hasQueuedCommands`, bit 1 `hasEntry`, bits 2 to 4 the
+ * state), and then `holderHash`, `version`, `revision` and `changedS` with 4 bytes each.
  */
 const headBytes = 18;
 /**
@@ -277,8 +277,8 @@ export class DirectoryWire {
 }
 
 /**
- * Maps the input of each queued command, and the output of each finished one. `location` names the list and the index of
- * the value, such as `kept 0` or `ended 3`.
+ * Maps the input of each queued command, and the output of each finished one. `location` names the list and the index
+ * of the value, such as `kept 0` or `ended 3`.
  */
 export function mapCommandValues(
   record: DeviceRecord,

@@ -21,7 +21,9 @@ export function createDirectoryBudget(clock: Clock): TurnBudget {
   return new TurnBudget(clock, devicesPerTurn, { background });
 }
 
-/** Processes all items with a concurrency of `concurrency`. Rejects with the first error, after all items were tried. */
+/**
+ * Processes all items with a concurrency of `concurrency`. Rejects with the first error, after all items were tried.
+ */
 export async function forEachConcurrently<T>(
   items: readonly T[],
   concurrency: number,

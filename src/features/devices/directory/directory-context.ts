@@ -18,7 +18,8 @@ export interface DirectoryContext {
   readonly logger: Logger;
   readonly products: Pick<Products, 'find' | 'changes'>;
   /**
-   * The CPU budget that spreads the directory's work over turns of the event loop. The work on one typical device costs 1.
+   * The CPU budget that spreads the directory's work over turns of the event loop. The work on one typical device costs
+   * 1.
    */
   readonly throttle: TurnBudget;
   /** Tracks the cluster's own downtime, which does not count against the timeouts of devices. */

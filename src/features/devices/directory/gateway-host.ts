@@ -51,9 +51,9 @@ export type Relay = (device: DeviceRef, route: LastRoute, command: PortCommand) 
  * on one listener. There is one host per node, shared by all its gateways.
  *
  * Gateways call it to check logins, to attach devices, which marks them as online here, and to write their logs. The
- * node then holds these devices: they are tracked in `localDevices`, which publishes `online` and `offline`. In the other
- * direction the host delivers commands, both from calls to this node and from requests on the bus, through the `port`
- * that the gateway supplied for each device.
+ * node then holds these devices: they are tracked in `localDevices`, which publishes `online` and `offline`. In the
+ * other direction the host delivers commands, both from calls to this node and from requests on the bus, through the
+ * `port` that the gateway supplied for each device.
  *
  * While at least one gateway is open, it has two subscriptions: one responder for all command topics, and one for the
  * `online` events of other nodes, which show that a device has moved.

@@ -94,7 +94,8 @@ export interface OutboxHandlers {
  *
  * When an entry is sent depends on what has changed:
  * - A claim is sent immediately, unless the device may reconnect. Then it waits in `#awaitingReconnect`.
- * - Values and log lines wait in `#awaitingActivityWrite` for at least `activityDelayMs`, so that many reports share one write.
+ * - Values and log lines wait in `#awaitingActivityWrite` for at least `activityDelayMs`, so that many reports share
+ *   one write.
  * - Values that a backup on another node holds wait longer, in `#deferred`.
  *
  * Invariants:

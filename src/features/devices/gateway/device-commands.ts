@@ -70,7 +70,10 @@ export class DeviceCommands {
   readonly #prefix: string;
   readonly #pending = new Map<string, PendingCommand>();
   readonly #bySession = new Map<DeviceSession, Set<PendingCommand>>();
-  /** Ids of commands that ended without a reply, oldest first. A reply with one of them is late; with any other id it is unknown. */
+  /**
+   * Ids of commands that ended without a reply, oldest first. A reply with one of them is late; with any other id it is
+   * unknown.
+   */
   readonly #expired = new BoundedMap<string, true>(expiredMax);
   #lastNumber = 0;
 
@@ -86,8 +89,9 @@ export class DeviceCommands {
   }
 
   /**
-   * Sends a command and waits for the reply. Rejects with `overloaded`, `invalid-value` or `unavailable` if the command was not sent. Rejects
-   * with `link-lost` if the device disconnected, `deadline-exceeded` or `cancelled` if time ran out, and `remote` if the device refused.
+   * Sends a command and waits for the reply. Rejects with `overloaded`, `invalid-value` or `unavailable` if the command
+   * was not sent. Rejects with `link-lost` if the device disconnected, `deadline-exceeded` or `cancelled` if time ran
+   * out, and `remote` if the device refused.
    */
   async run(request: CommandRequest): Promise<unknown> {
     const { session, name, input, via, knownTopic } = request;

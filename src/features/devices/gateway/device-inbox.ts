@@ -304,9 +304,9 @@ export class DeviceInbox {
   }
 
   /**
-   * Processes the items of one message, starting at index `from`. `earlierOutcome` is the combined outcome of the earlier
-   * items. A refused item does not affect the others. The message gets the outcome of the first refusal, unless an item
-   * must be resent.
+   * Processes the items of one message, starting at index `from`. `earlierOutcome` is the combined outcome of the
+   * earlier items. A refused item does not affect the others. The message gets the outcome of the first refusal, unless
+   * an item must be resent.
    */
   #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, earlierOutcome: Outcome): Outcome {
     let result: Outcome = earlierOutcome;

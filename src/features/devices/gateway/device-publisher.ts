@@ -171,8 +171,8 @@ export class DevicePublisher {
   }
 
   /**
-   * Publishes a message that has passed `check`. `deviceState` caches the topic and key of the device, and is undefined if
-   * the gateway has no state for it.
+   * Publishes a message that has passed `check`. `deviceState` caches the topic and key of the device, and is undefined
+   * if the gateway has no state for it.
    */
   publish(
     session: Sender,
@@ -254,8 +254,8 @@ export class DevicePublisher {
   }
 
   /**
-   * Waits for the publish and the backups, and resolves with the outcome. `onOutcome` is always called before the transport
-   * acknowledges, also after a rejection.
+   * Waits for the publish and the backups, and resolves with the outcome. `onOutcome` is always called before the
+   * transport acknowledges, also after a rejection.
    */
   async #awaitAll(
     session: Sender,
@@ -321,8 +321,8 @@ export class DevicePublisher {
   }
 
   /**
-   * Returns the device's own timestamp in milliseconds, or `undefined` if the time of arrival must be used. `timestamp` is
-   * an epoch timestamp in any unit, or `NaN` if the message has a time that could not be parsed.
+   * Returns the device's own timestamp in milliseconds, or `undefined` if the time of arrival must be used. `timestamp`
+   * is an epoch timestamp in any unit, or `NaN` if the message has a time that could not be parsed.
    */
   #findDeviceTime(device: DeviceRef, timestamp: number | undefined, nowMs: number): number | undefined {
     if (timestamp === undefined) return undefined;

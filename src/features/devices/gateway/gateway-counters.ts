@@ -14,7 +14,10 @@ export interface GatewayCounters {
   filtersRefused: number;
   /** Devices that came online here. Each was announced on the bus. */
   online: number;
-  /** Devices that went offline here. Each was announced on the bus. A device that moved to another node is not among them. */
+  /**
+   * Devices that went offline here. Each was announced on the bus. A device that moved to another node is not among
+   * them.
+   */
   offline: number;
   /** Clients that were disconnected because another client took over their device. */
   takenOver: number;

@@ -154,8 +154,9 @@ export class OnlineDevices {
 
   /**
    * Opens the session of a device on a client. Returns `undefined` if there is no capacity, or the client has
-   * disconnected. With `yieldsToOthers`, the session yields to a connection that another node opens at about the same time.
-   * `topic` is that of the message which brought the device online, from which a command topic can be derived later.
+   * disconnected. With `yieldsToOthers`, the session yields to a connection that another node opens at about the same
+   * time. `topic` is that of the message which brought the device online, from which a command topic can be derived
+   * later.
    */
   open(origin: DeviceOrigin, client: DeviceClient, yieldsToOthers = false, topic?: string): DeviceSession | undefined {
     const { sessions, charges } = this.#deps;

@@ -31,8 +31,8 @@ export class RetainedDevices {
   readonly #live = new WeakSet<DeviceSession>();
 
   /**
-   * Retained values are stored with a time before `connectedAtMs`, so that every live value of this connection is newer and
-   * replaces them.
+   * Retained values are stored with a time before `connectedAtMs`, so that every live value of this connection is newer
+   * and replaces them.
    */
   constructor(deps: RetainedDeps, client: DeviceClient, connectedAtMs: number) {
     this.#deps = deps;

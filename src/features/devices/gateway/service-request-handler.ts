@@ -152,7 +152,8 @@ export class ServiceRequestHandler {
   }
 
   /**
-   * Calls a service through the limiter. `chunkBytes` is the size of the file chunk in the response, or 0 if there is none.
+   * Calls a service through the limiter. `chunkBytes` is the size of the file chunk in the response, or 0 if there is
+   * none.
    */
   #callService<T>(device: DeviceRef, chunkBytes: number, work: (services: DeviceServices) => Promise<T>): Promise<T> {
     this.#loading ??= this.#deps

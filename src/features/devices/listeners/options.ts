@@ -58,7 +58,10 @@ export const commonFields = fields({
 });
 
 const listenFields = {
-  /** A URL with `tcp`, `tls`, `udp`, `http`, `https`, `ws`, `wss` or `coap`; `modbus` or `modbuss` for modems that dial in. Port 0 picks any free port. */
+  /**
+   * A URL with `tcp`, `tls`, `udp`, `http`, `https`, `ws`, `wss` or `coap`; `modbus` or `modbuss` for modems that dial
+   * in. Port 0 picks any free port.
+   */
   listen: text(),
   /**
    * How clients authenticate. `directory` expects `product/id` and the device's password. `tokens` also accepts the
@@ -85,7 +88,10 @@ const httpListenFields = {
 };
 
 const connectFields = {
-  /** A URL with `tcp`, `tls`, `modbus`, `modbuss`, `mqtt` or `mqtts`; or a serial line for Modbus, such as `serial:///dev/ttyUSB0`. */
+  /**
+   * A URL with `tcp`, `tls`, `modbus`, `modbuss`, `mqtt` or `mqtts`; or a serial line for Modbus, such as
+   * `serial:///dev/ttyUSB0`.
+   */
   connect: text(),
 };
 
@@ -200,6 +206,10 @@ export type ListenerSettings = Partial<Resolved<typeof listenerFields>>;
 export const listenerResource = fields({
   ...listenerFields.shape,
   ...moduleFields.shape,
-  /** `directory` takes `product/id` and the device's password. `tokens` also takes its `accessToken` as a password without a user. `certificate` takes the device that the client's certificate names. Or `!file` with a module that exports `authenticate`. */
+  /**
+   * `directory` takes `product/id` and the device's password. `tokens` also takes its `accessToken` as a password
+   * without a user. `certificate` takes the device that the client's certificate names. Or `!file` with a module that
+   * exports `authenticate`.
+   */
   authenticate: moduleFields.shape.authenticate,
 });

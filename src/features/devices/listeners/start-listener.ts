@@ -5,8 +5,8 @@ import type { DeviceListener } from './running-listener.js';
 import { toBuiltInNode } from '../../../host/host-of.js';
 
 /**
- * Connects devices to a running node by TCP, UDP, HTTP, WebSocket, CoAP, Modbus or an existing MQTT broker. Rejects with `invalid-options`,
- * `insecure-address`, `address-in-use`, `not-started` or `stopped`.
+ * Connects devices to a running node by TCP, UDP, HTTP, WebSocket, CoAP, Modbus or an existing MQTT broker. Rejects
+ * with `invalid-options`, `insecure-address`, `address-in-use`, `not-started` or `stopped`.
  *
  * @example
  * const listener = await startListener(node, { listen: 'http://127.0.0.1:8080' });

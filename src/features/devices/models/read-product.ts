@@ -19,8 +19,8 @@ const membersPerSlice = 100;
  * is a model of another platform (DTDL, Aliyun or JetLinks), which is recognized by its shape. The generator yields
  * regularly, so that the caller can spread the work over time slices.
  *
- * `defaultName` is used if the document has no name. `asWritten` is the same document with each scalar as it was written
- * (`007`, not 7). Secrets may refer to `variables`. Throws `invalid-options`.
+ * `defaultName` is used if the document has no name. `asWritten` is the same document with each scalar as it was
+ * written (`007`, not 7). Secrets may refer to `variables`. Throws `invalid-options`.
  */
 export function* readProductInSlices(
   document: unknown,

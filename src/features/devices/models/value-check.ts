@@ -10,8 +10,8 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /**
  * Validates the values of one device message or command against the model of its product, and converts them to the
- * declared types, such as `'21.5'` to 21.5. It does not throw: the caller reads `firstError` and `unknownFieldCount` afterwards. A value
- * is copied only if something in it is converted.
+ * declared types, such as `'21.5'` to 21.5. It does not throw: the caller reads `firstError` and `unknownFieldCount`
+ * afterwards. A value is copied only if something in it is converted.
  */
 export class ValueCheck {
   /** The first validation error. */

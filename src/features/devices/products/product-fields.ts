@@ -51,7 +51,9 @@ export const valueFields = fields({
   fields: map(value),
   /** The type of each array item, or of each value of an object with arbitrary keys. */
   items: value,
-  /** For a property: the command `write` may set it. For a field of an object, `false` keeps commands from setting it. */
+  /**
+   * For a property: the command `write` may set it. For a field of an object, `false` keeps commands from setting it.
+   */
   write: boolean(),
   /** For a field of an object: whether it is required. */
   required: boolean(),

@@ -9,8 +9,8 @@
 import { chirpStack } from './chirpstack-profile.js';
 
 /**
- * Returns the Tasmota profile. `fullTopic` is Tasmota's FullTopic setting, such as `%prefix%/%topic%/`. `condition` is an
- * optional condition on the last topic level, `what`.
+ * Returns the Tasmota profile. `fullTopic` is Tasmota's FullTopic setting, such as `%prefix%/%topic%/`. `condition` is
+ * an optional condition on the last topic level, `what`.
  */
 function tasmota(fullTopic: string, condition = ''): string {
   const [tele, stat, cmnd] = ['tele', 'stat', 'cmnd'].map((prefix) =>

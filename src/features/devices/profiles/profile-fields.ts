@@ -8,7 +8,10 @@ const expression = data({ expected: 'an expression' });
 
 /** What the messages of one topic mean. */
 export const topicFields = fields({
-  /** `{name}` is one level, `{name...}` one or more; `+` and `#` are as in MQTT. `{device}`, `{product}` and `{via}` name the device and its parent. An entry with only a topic skips its messages. */
+  /**
+   * `{name}` is one level, `{name...}` one or more; `+` and `#` are as in MQTT. `{device}`, `{product}` and `{via}`
+   * name the device and its parent. An entry with only a topic skips its messages.
+   */
   topic: text({ required: true, expected: "a topic in quotes, such as 'tele/{device}/STATE'" }),
   /** A condition for this entry. */
   where: expression,

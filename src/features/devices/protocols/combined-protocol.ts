@@ -41,14 +41,15 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly #ambiguousTopicOrder: readonly DeviceProtocol[];
   readonly #unknownTopic: DeviceFault;
   /**
-   * The first protocol that each client has used. Most clients use only one, and need no entry per device in `#overrides`.
+   * The first protocol that each client has used. Most clients use only one, and need no entry per device in
+   * `#overrides`.
    */
   readonly #defaults = new WeakMap<DeviceClient, DeviceProtocol>();
   /** The protocol of each device that has used a different one than its client's default. */
   readonly #overrides = new ClientMemory<DeviceProtocol>();
   /**
-   * Clients that have entries in `#overrides`. Their messages are always tracked, because a device can switch back to the
-   * default protocol.
+   * Clients that have entries in `#overrides`. Their messages are always tracked, because a device can switch back to
+   * the default protocol.
    */
   readonly #clientsWithOverrides = new WeakSet<DeviceClient>();
   /**

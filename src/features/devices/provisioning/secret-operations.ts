@@ -24,8 +24,8 @@ type ProductRotation = Omit<RotationOptions, 'overlap'> & { readonly product: st
 
 /**
  * Management operations on the secrets of devices and products. Each ties a permission (`right`) and an RPC method
- * (`wire`) to an HTTP route and a command. `withCallerScope` and `callInScope` limit a call to the devices that the caller's
- * account may use, and `tenants` translates a tenant's own names to cluster-wide ones.
+ * (`wire`) to an HTTP route and a command. `withCallerScope` and `callInScope` limit a call to the devices that the
+ * caller's account may use, and `tenants` translates a tenant's own names to cluster-wide ones.
  */
 export const secretOperations = [
   defineOperation({

@@ -40,12 +40,18 @@ export interface DeviceSimulation {
   readonly ids: readonly string[];
   stats(): SimulationStats;
   find(id: string): SimulatedDevice | undefined;
-  /** Resolves when all devices are online. Rejects with `deadline-exceeded` and the last problem, or with the error that has stopped the devices. */
+  /**
+   * Resolves when all devices are online. Rejects with `deadline-exceeded` and the last problem, or with the error that
+   * has stopped the devices.
+   */
   online(options?: {
     /** Longest wait, in milliseconds. @defaultValue one minute more than `rate` needs */
     readonly timeoutMs?: number;
   }): Promise<void>;
-  /** Resolves after `stop`. Rejects if the devices stop by themselves: the process has no more files or ports, or your code has thrown. */
+  /**
+   * Resolves after `stop`. Rejects if the devices stop by themselves: the process has no more files or ports, or your
+   * code has thrown.
+   */
   ended(): Promise<void>;
   /** Disconnects all devices. Idempotent. */
   stop(): Promise<void>;

@@ -70,7 +70,10 @@ export const simulationFlags = fields({
     'property that has the version',
     text({ defaultValue: 'firmware' }),
   ),
-  /** `auto` uses HTTP if the update order contains a URL, and otherwise downloads in chunks over MQTT. `skip` downloads nothing. */
+  /**
+   * `auto` uses HTTP if the update order contains a URL, and otherwise downloads in chunks over MQTT. `skip` downloads
+   * nothing.
+   */
   download: flag(
     '--download <HOW>',
     'auto uses HTTP if the update order contains a URL, and MQTT otherwise',

@@ -2,8 +2,9 @@ import type { DeviceSimulation } from './device-simulation.js';
 import type { SimulationOptions } from './options.js';
 
 /**
- * Starts devices that behave as the model of a product says, each with its own MQTT connection. It needs no node, and resolves before they are online.
- * Rejects with `invalid-options`, also if the process may not open a file for each device.
+ * Starts devices that behave as the model of a product says, each with its own MQTT connection. It needs no node, and
+ * resolves before they are online. Rejects with `invalid-options`, also if the process may not open a file for each
+ * device.
  *
  * @example
  * const simulation = await simulateDevices({ product: 'boiler.yaml', count: 1000, failing: 0.02 });

@@ -64,6 +64,8 @@ export interface HistoryEntry {
   readonly kind: HistoryEntryKind;
   /** The name of the event, the command or the rule; `online` or `offline`. */
   readonly name: string;
-  /** The data of an event, the input and outcome of a command, the reason of a disconnect, or the change of an alarm. */
+  /**
+   * The data of an event, the input and outcome of a command, the reason of a disconnect, or the change of an alarm.
+   */
   readonly value: unknown;
 }

@@ -183,8 +183,8 @@ export function* decodeHourLists(
 
 /**
  * Merges blocks that summarize disjoint readings of one device. If the readings of two blocks interleave within an
- * hour, the increase of that hour is an estimate. All other fields are exact. Only summaries for which `shouldKeep` returns
- * true are included.
+ * hour, the increase of that hour is an estimate. All other fields are exact. Only summaries for which `shouldKeep`
+ * returns true are included.
  */
 export function* mergeHours(
   blocks: readonly Uint8Array[],

@@ -11,8 +11,8 @@ import { integerMax, readIntegers, writeIntegers } from './integer-list.js';
 const scales: readonly number[] = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12];
 
 /**
- * The first byte of a list is either `onlyFloatsHeader`, if all numbers are stored as floats, or the number of decimals plus
- * these flags:
+ * The first byte of a list is either `onlyFloatsHeader`, if all numbers are stored as floats, or the number of decimals
+ * plus these flags:
  * - `float32Flag`: the numbers were 32-bit floats, so the reader must round them to 32 bits after unscaling.
  * - `exceptionsFlag`: exceptions follow the integers.
  */
@@ -111,8 +111,8 @@ function fits(number: number, scale: number, isSingle: boolean): boolean {
 }
 
 /**
- * Returns the fewest decimals, starting at `decimalsMin`, that represent `number` exactly, or `scales.length` if it needs too
- * many.
+ * Returns the fewest decimals, starting at `decimalsMin`, that represent `number` exactly, or `scales.length` if it
+ * needs too many.
  */
 function countDecimals(number: number, decimalsMin: number, isSingle: boolean): number {
   let decimals = decimalsMin;

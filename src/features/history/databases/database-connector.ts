@@ -126,8 +126,8 @@ async function beginRemovals(
   }
   if (started.length > 0) await removals.request(started, waitMs);
   for (const device of started) {
-    // `forgetIfDone` forgets the removal if it has completed. If it has not, try to make it pending. `add` can refuse that,
-    // for example at its limit, and the removal then waits in the queue.
+    // `forgetIfDone` forgets the removal if it has completed. If it has not, try to make it pending. `add` can refuse
+    // that, for example at its limit, and the removal then waits in the queue.
     removals.forgetIfDone(device);
     if (removals.findBlockReason(device) === undefined) continue;
     heldDevices.add(device);

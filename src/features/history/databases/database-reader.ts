@@ -52,8 +52,8 @@ export class DatabaseReader {
   #checkRemainingReadings: (() => Promise<void>) | undefined;
 
   /**
-   * `supportsIncrease` is true if the database can compute the aggregate `increase`. Devices in `removed` are omitted from
-   * all results.
+   * `supportsIncrease` is true if the database can compute the aggregate `increase`. Devices in `removed` are omitted
+   * from all results.
    */
   constructor(
     runStatement: RunStatement,

@@ -142,8 +142,8 @@ export class DatabaseStore implements HistoryStore {
       throw new ClusterError('unavailable', `the database refuses rows of ${target}: ${refusal.reason}`);
     };
     const range = { devices: [device], fromMs: 0, toMs: readingLimits.timeMsMax };
-    // Read without `#clipToRetention`. For a grace period after the retention was shortened, older rows are hidden but still
-    // stored. They must be copied too, because the removal deletes them.
+    // Read without `#clipToRetention`. For a grace period after the retention was shortened, older rows are hidden but
+    // still stored. They must be copied too, because the removal deletes them.
     const reader = this.#createReader(cancel, undefined);
     for await (const points of reader.readPoints({ ...range, properties: undefined })) {
       await write({ points: rename(points), entries: [] });
@@ -177,7 +177,8 @@ export class DatabaseStore implements HistoryStore {
   }
 
   /**
-   * `completeness` is the result of `catchUp` for this query. The reader omits the devices that it lists as being removed.
+   * `completeness` is the result of `catchUp` for this query. The reader omits the devices that it lists as being
+   * removed.
    */
   #createReader(cancel: CancelToken, completeness: StoreCompleteness | undefined): DatabaseReader {
     return new DatabaseReader(

@@ -48,7 +48,8 @@ export class HeldChanges {
 
   /**
    * Reads held changes in batches, up to the current end of the stream. `starts` maps each device to the sequence
-   * number at which to begin. `endPositions` is an output: it gets the sequence number after the last change of each device.
+   * number at which to begin. `endPositions` is an output: it gets the sequence number after the last change of each
+   * device.
    */
   async *read(
     starts: ReadonlyMap<string, number>,

@@ -93,8 +93,8 @@ export class Compactor {
   readonly #jobs = new Set<Job>();
   #active = new FreshData();
   /**
-   * The buffer that is being flushed, and the inbox position that it reaches. `firstRetainedDay` is the first retained day at
-   * the time of freezing, or `undefined` if the inbox had not been read by then.
+   * The buffer that is being flushed, and the inbox position that it reaches. `firstRetainedDay` is the first retained
+   * day at the time of freezing, or `undefined` if the inbox had not been read by then.
    */
   #frozen:
     | { readonly data: FreshData; readonly inboxPosition: InboxPosition; readonly firstRetainedDay: number | undefined }
@@ -301,7 +301,9 @@ export class Compactor {
     concerns.raise({ kind: 'lost', subject: `history ${streams.history}`, message: reason, remedy });
   }
 
-  /** Freezes the active buffer, which has the inbox up to `inboxPosition`, and starts to flush it. Requires `canFreeze`. */
+  /**
+   * Freezes the active buffer, which has the inbox up to `inboxPosition`, and starts to flush it. Requires `canFreeze`.
+   */
   freeze(inboxPosition: InboxPosition): void {
     this.#frozen = { data: this.#active, inboxPosition, firstRetainedDay: this.#firstRetainedDay };
     this.#frozenBytes = undefined;

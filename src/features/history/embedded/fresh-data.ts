@@ -28,8 +28,8 @@ const entriesMax = 20_000;
 /** Maximum time for which data stays unflushed. */
 const ageMaxMs = 3_600_000;
 /**
- * Data with at least `quietFlushReadingsMin` readings is flushed after this long without a new record, as at the end of an
- * import.
+ * Data with at least `quietFlushReadingsMin` readings is flushed after this long without a new record, as at the end of
+ * an import.
  */
 const quietMs = 30_000;
 const quietFlushReadingsMin = 50_000;

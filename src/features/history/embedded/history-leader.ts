@@ -263,8 +263,8 @@ export class HistoryLeader {
     this.#movesOut += movesOut;
     await this.#serialize(async () => {
       await wait(() => inboxReader.position >= next, inboxReader.advances);
-      // Flush everything that was read. `startFlush` does nothing if another flush has started since the wait ended, but
-      // that flush then includes the same records.
+      // Flush everything that was read. `startFlush` does nothing if another flush has started since the wait ended,
+      // but that flush then includes the same records.
       await wait(() => compactor.canFreeze);
       inboxReader.startFlush();
       await wait(() => compactor.view().manifest.inboxNext >= next);

@@ -206,8 +206,8 @@ export class HistoryStreams {
   }
 
   /**
-   * Like `readBounds`, but never returns stale bounds from a stream leader that was replaced without noticing. It first reads
-   * from the stream, which fails on such a leader.
+   * Like `readBounds`, but never returns stale bounds from a stream leader that was replaced without noticing. It first
+   * reads from the stream, which fails on such a leader.
    */
   async readVerifiedBounds(kind: HistoryStreamKind): Promise<StreamBounds> {
     const stream = this.nameOf(kind);

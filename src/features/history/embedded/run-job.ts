@@ -165,8 +165,8 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     const builder = new HourBuilder(isGone ? storedSummaries : undefined, pause);
     const target = { key, writer: isRetained ? readings : undefined, builder, parts };
     // Normally the settled readings stay where they are, and only the late ones are written. But if a day had very few
-    // readings, they exist only inside its summaries (`hasAllReadings`). Those summaries are about to be replaced, so the
-    // whole day must be written again.
+    // readings, they exist only inside its summaries (`hasAllReadings`). Those summaries are about to be replaced, so
+    // the whole day must be written again.
     const bytes =
       settledLayers.length === 0 || hasAllReadings(storedSummaries)
         ? await writeDay(target, [...settledLayers, ...youngLayers])

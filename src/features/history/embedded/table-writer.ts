@@ -65,7 +65,8 @@ export class TableWriter {
   }
 
   /**
-   * Encodes rows as one block. Rows with one timestamp cannot be split, so those beyond `sameTimeRowsMax` are reported as lost.
+   * Encodes rows as one block. Rows with one timestamp cannot be split, so those beyond `sameTimeRowsMax` are reported
+   * as lost.
    */
   async addRows<Row>(key: BlockKey, shape: Shape<Row>, rows: readonly Row[]): Promise<void> {
     const { firstMs, lastMs } = shape.times(rows);

@@ -73,9 +73,9 @@ export class HistoryIntake {
   }
 
   /**
-   * Converts an event, whose value may be anything that the bus can carry. If the event has no timestamp, `timeAssigner`
-   * assigns one that does not collide with earlier events. `hasDevice` returns false for a device that another
-   * partition of the history stores, whose events are skipped.
+   * Converts an event, whose value may be anything that the bus can carry. If the event has no timestamp,
+   * `timeAssigner` assigns one that does not collide with earlier events. `hasDevice` returns false for a device that
+   * another partition of the history stores, whose events are skipped.
    */
   eventToRows(
     event: RecordedEvent,
@@ -221,8 +221,8 @@ interface EntryValue {
 const unboundedFields: ReadonlySet<string> = new Set(['input', 'output', 'value']);
 
 /**
- * Replaces a value that is too large by `{ omitted: true }`. With `keepsMetadata`, the fields other than `unboundedFields` are
- * kept, because they say who did what.
+ * Replaces a value that is too large by `{ omitted: true }`. With `keepsMetadata`, the fields other than
+ * `unboundedFields` are kept, because they say who did what.
  */
 function toEntryValue(original: unknown, keepsMetadata: boolean): EntryValue {
   const text = findStorableJson(original);

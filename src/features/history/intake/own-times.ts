@@ -28,7 +28,8 @@ export interface AssignedTime {
 
 /**
  * Assigns timestamps to device events that have none, before a history stores them. A reading overwrites one with the
- * same time, so each event of a burst gets its own millisecond: three reports recorded at time t get t, t + 1 and t + 2.
+ * same time, so each event of a burst gets its own millisecond: three reports recorded at time t get t, t + 1 and t +
+ * 2.
  *
  * The times are deterministic given the sequence of records. The embedded store writes the result of `save` with each
  * commit of its files, so a reader that resumes from there assigns the same times again.

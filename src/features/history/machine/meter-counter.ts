@@ -25,9 +25,9 @@ const restartStepsMax = 100;
  * Computes the `increase` aggregate of one meter: its consumption in each period. `SeriesCalculator` feeds it single
  * readings and summaries in time order, including some from before and after the range.
  *
- * A fall can be noise, a restart at 0, or a wrong reading, and often only a later reading shows which. `applyReading` counts
- * each reading provisionally, and `undoWrongReadings` reports what has turned out to be wrong. That amount is subtracted from the
- * periods in which it was counted.
+ * A fall can be noise, a restart at 0, or a wrong reading, and often only a later reading shows which. `applyReading`
+ * counts each reading provisionally, and `undoWrongReadings` reports what has turned out to be wrong. That amount is
+ * subtracted from the periods in which it was counted.
  *
  * Once the meter is steady (see `SteadyRun`), earlier readings no longer affect the result, so queries for adjacent
  * ranges add up. A summary that contains a fall hides the order of its readings, so it usually gives only an estimate.
@@ -37,8 +37,8 @@ export class MeterCounter {
   readonly #increase: Amounts;
   readonly #run = new SteadyRun();
   /**
-   * State of the heuristics in `applyReading` and `undoWrongReadings`. It is undefined before the first number, and after
-   * `replacedMarker`, the reading that marks the replacement of a meter. Its fields are:
+   * State of the heuristics in `applyReading` and `undoWrongReadings`. It is undefined before the first number, and
+   * after `replacedMarker`, the reading that marks the replacement of a meter. Its fields are:
    * - `from`: the baseline from which the next step is counted.
    * - `step` and `earlierStep`: the last two steps.
    * - `before`: the reading before the last step.
@@ -160,7 +160,8 @@ export class MeterCounter {
     const reading = Number(number);
     const { total: readingBeforeRestart } = meter;
     this.#increase.subtractLatest(undoWrongReadings(meter, reading));
-    // If `undoWrongReadings` has found that the last restart was only a wrong reading, it no longer counts as a high restart.
+    // If `undoWrongReadings` has found that the last restart was only a wrong reading, it no longer counts as a high
+    // restart.
     if (readingBeforeRestart !== meter.total && this.#isLastRestartHigh) this.#highRestarts -= 1;
     // Follow the baseline if `undoWrongReadings` has rolled it back.
     if (meter.from !== Number(this.#exactBaseline)) this.#exactBaseline = meter.from;

@@ -124,7 +124,10 @@ function firstDayOf(unit: CalendarUnit, day: number): number {
   return unit === 'week' ? day - modulo(day + 3, 7) : day + 1 - timeToDate(day * dayMs).getUTCDate();
 }
 
-/** The first moment at which the clocks of the zone show this day or a later one. Some days have no midnight, and some have two. */
+/**
+ * The first moment at which the clocks of the zone show this day or a later one. Some days have no midnight, and some
+ * have two.
+ */
 function startOfDay(day: number, offsetAt: Offsets): number {
   const midnightMs = day * dayMs;
   let lowMs = midnightMs - dayMs;

@@ -47,8 +47,8 @@ export interface ResultCost {
 }
 
 /**
- * Throws `too-large` if a result has too many series or values. With `callerValuesMax`, the caller can lower the limit on
- * values.
+ * Throws `too-large` if a result has too many series or values. With `callerValuesMax`, the caller can lower the limit
+ * on values.
  */
 export function checkResultCost({ periods, series, aggregates }: ResultCost, callerValuesMax = Infinity): void {
   const { seriesMax } = historyLimits;

@@ -181,7 +181,9 @@ export class AggregateReader {
     }
   }
 
-  /** Reads the summaries of a batch. Returns `undefined` if they exceed `batchTargetBytes` and the batch can be split. */
+  /**
+   * Reads the summaries of a batch. Returns `undefined` if they exceed `batchTargetBytes` and the batch can be split.
+   */
   async #readSummaries(source: SeriesSource, query: Omit<StoreQuery, 'aggregates'>): Promise<SeriesTable | undefined> {
     const table: SeriesTable = new Map(query.devices.map((device) => [device, new Map()]));
     for await (const items of source.summarize(query)) {

@@ -100,8 +100,8 @@ const removeFields = fields({ ...callerShape, device: data({ required: true }) }
  * Every query starts with `#prepare`, which resolves the range, waits for the stores to catch up, and selects the
  * devices. The result says up to which time it is complete, and has notes on anything that is missing or estimated.
  *
- * All state of a query is in its `QueryContext`. Concurrent queries share only the heap limit (`#capacity`) and the time
- * slices (`#yield`).
+ * All state of a query is in its `QueryContext`. Concurrent queries share only the heap limit (`#capacity`) and the
+ * time slices (`#yield`).
  */
 export class HistoryQueries {
   readonly #capacity = new QueryResultCapacity(readHeapLimit());
@@ -227,8 +227,9 @@ export class HistoryQueries {
     const completeness = toCompleteness(completeUntilMs, asking.notes);
     const query = { ...range, fromMs: position?.timeMs ?? range.fromMs, kinds: request.kinds, name: request.name };
     const items: HistoryEntry[] = [];
-    // Several entries can have the same time, so a time alone cannot say where the next page begins. `countAtTime` counts the
-    // entries seen so far that have the time `timeMs`. The next page starts at that time, and skips that many entries.
+    // Several entries can have the same time, so a time alone cannot say where the next page begins. `countAtTime`
+    // counts the entries seen so far that have the time `timeMs`. The next page starts at that time, and skips that
+    // many entries.
     let [pageJsonLength, timeMs, countAtTime] = [0, -1, 0];
     const sorted = sources.toSorted((one, other) => (one.store.name < other.store.name ? -1 : 1));
     for await (const entry of readEntries(asking, sorted, query)) {

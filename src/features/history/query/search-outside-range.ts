@@ -36,7 +36,8 @@ export type SeriesTable = ReadonlyMap<string, Map<string, Series>>;
 /** What to search for outside a range. */
 export interface SearchPlan extends Omit<StoreSelection, 'devices'> {
   /**
-   * `increase` is set if the query needs the increase of a meter, and `valueOverTime` if it needs the value in effect at each time.
+   * `increase` is set if the query needs the increase of a meter, and `valueOverTime` if it needs the value in effect
+   * at each time.
    */
   readonly needs: SeriesNeeds;
   /** How a gap at the start is filled from earlier readings. Undefined if it is not. */

@@ -17,7 +17,8 @@ export interface Backup extends BackupMetadata {
   /** The names of the nodes, sorted. */
   readonly nodes: readonly string[];
   /**
-   * Verifies the checksum of each file, and copies those for which `findDestination` returns a path. Rejects with `damaged`.
+   * Verifies the checksum of each file, and copies those for which `findDestination` returns a path. Rejects with
+   * `damaged`.
    */
   copy(findDestination: (file: SavedFile) => string | undefined): Promise<void>;
 }

@@ -160,7 +160,10 @@ export interface AlarmPage {
   readonly total: number;
   /** Present if more alarms follow. */
   readonly next?: string;
-  /** True if alarms may be missing, because a node cannot be reached, state was lost, or reports wait in the backlog of a rule. */
+  /**
+   * True if alarms may be missing, because a node cannot be reached, state was lost, or reports wait in the backlog of
+   * a rule.
+   */
   readonly partial: boolean;
   /** Present while some keys have no owner that responds. A later list includes their alarms. */
   readonly moving?: true;

@@ -96,14 +96,14 @@ const appliedReportsMax = 2048;
  *
  * An entry is in one of these states:
  * - Fresh: `find` returns it.
- * - Stale: a change may have been missed, because `markStale` was called or the entry is older than `staleAfterMs`. `find`
- *   returns it and refreshes it in the background.
+ * - Stale: a change may have been missed, because `markStale` was called or the entry is older than `staleAfterMs`.
+ *   `find` returns it and refreshes it in the background.
  * - Overdue: stale for longer than `graceMs`. It must be read again first, unless the directory is failing.
  * - Outdated: known to have changed. It is never served from the cache.
  *
- * A device has at most one read in flight, and at most `concurrentReadsMax` run concurrently. Reports that arrive during a
- * read are merged into its result, and a state change repeats the read. Above the size limit, the entries that were
- * read longest ago are evicted.
+ * A device has at most one read in flight, and at most `concurrentReadsMax` run concurrently. Reports that arrive
+ * during a read are merged into its result, and a state change repeats the read. Above the size limit, the entries that
+ * were read longest ago are evicted.
  */
 export class DeviceCache {
   /**

@@ -49,11 +49,11 @@ type Next<Message> = (message: Message) => void | Promise<void>;
  * old version has already accepted, and its outputs (what it passes to its actions), then get their attributes at a
  * later stage.
  *
- * `RunningRule` creates one instance for all its versions, and calls `switchToVersion` for each. A message passes synchronously if
- * its device is in the `DeviceCache` and has nothing queued. Otherwise it waits in an `AttributesQueue`, which
- * preserves the order per device. Attributes that a message already has are never overwritten. If the rule reads
- * `latest`, the last reported values, this class also subscribes to the reports of its devices to keep the cached
- * values current.
+ * `RunningRule` creates one instance for all its versions, and calls `switchToVersion` for each. A message passes
+ * synchronously if its device is in the `DeviceCache` and has nothing queued. Otherwise it waits in an
+ * `AttributesQueue`, which preserves the order per device. Attributes that a message already has are never overwritten.
+ * If the rule reads `latest`, the last reported values, this class also subscribes to the reports of its devices to
+ * keep the cached values current.
  */
 export class RuleAttributes {
   readonly #deps: RuleAttributesDeps;

@@ -81,8 +81,8 @@ export const nodeRunners = perNode('runners of rules', (node): NodeRunners => {
 });
 
 /**
- * Starts rules on a running node. `hostOverrides` overrides parts of the node's rule host. The rules of a `tenant` can access
- * only that tenant's data.
+ * Starts rules on a running node. `hostOverrides` overrides parts of the node's rule host. The rules of a `tenant` can
+ * access only that tenant's data.
  */
 export async function startRunner(
   node: HostNode,

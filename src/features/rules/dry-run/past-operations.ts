@@ -3,9 +3,9 @@
  * --from` shows which alarms the rule would have raised, and `rule fill` stores the readings that it derives, such as
  * hourly averages for the past.
  *
- * In each declaration, `wire` is the service method that does the work and `right` the required permission. `handleHttp`
- * handles an HTTP request, `relay` calls the service method for a command that uses a login, and `differs` says how the
- * HTTP endpoint differs from the commands.
+ * In each declaration, `wire` is the service method that does the work and `right` the required permission.
+ * `handleHttp` handles an HTTP request, `relay` calls the service method for a command that uses a login, and `differs`
+ * says how the HTTP endpoint differs from the commands.
  */
 import { duration, fields, list } from '../../../config/kinds.js';
 import { toClusterName } from '../../../base/tenant-names.js';

@@ -309,7 +309,8 @@ export class PlanReader {
   }
 
   /**
-   * Moves the variables used so far to `#variablesUsedEarly`, so that `used` then collects only those of later expressions.
+   * Moves the variables used so far to `#variablesUsedEarly`, so that `used` then collects only those of later
+   * expressions.
    */
   #snapshotUsedVariables(): void {
     const { usedNames: used } = this.#expressions;
@@ -352,8 +353,8 @@ const fieldDependencies = [
 /**
  * True if the alarm must drop a delayed report, because it could undo what a newer one did, such as clear an alarm that
  * the newer report has raised. That cannot happen with a `silent` alarm, which has no `raise`, nor with `times` without
- * `clear`, which only counts events. `orderingField` is the `time`, `window` or `total` of the rule, if it has one. Those deal
- * with the order of events themselves.
+ * `clear`, which only counts events. `orderingField` is the `time`, `window` or `total` of the rule, if it has one.
+ * Those deal with the order of events themselves.
  */
 function needsOrderedReports(alarm: RulePlan['alarm'], orderingField: unknown): boolean {
   return (

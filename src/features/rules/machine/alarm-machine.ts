@@ -520,7 +520,10 @@ function computeWait(state: KeyState, wait: AlarmWait, message: RuleMessage): vo
   state.waitMs = typeof wait === 'number' ? undefined : wait(message);
 }
 
-/** Returns the deadline of a wait. A wait whose length is not computed yet is due immediately, see `#computeMissingWait`. */
+/**
+ * Returns the deadline of a wait. A wait whose length is not computed yet is due immediately, see
+ * `#computeMissingWait`.
+ */
 function endOfWait({ waitMs = 0 }: KeyState, sinceMs: number | undefined, wait: AlarmWait | undefined): number {
   return endOf(sinceMs, typeof wait === 'function' ? waitMs : wait);
 }

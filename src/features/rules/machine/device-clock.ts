@@ -3,8 +3,8 @@
  * drops old messages, so that a delayed report cannot clear an alarm. Without this detection it would drop all reports
  * of a device whose clock has been reset. The state of a rule is kept per key, which here is one device.
  *
- * The position of a message is a `MessagePosition`, the tuple `[deviceHash, order, mustStore]`. `mustStore` is true if the rule
- * has to store the position itself, because the cluster does not keep it with the latest values of the device.
+ * The position of a message is a `MessagePosition`, the tuple `[deviceHash, order, mustStore]`. `mustStore` is true if
+ * the rule has to store the position itself, because the cluster does not keep it with the latest values of the device.
  *
  * `order` is a tuple too:
  * - 0: the number of the device's connection, or 0 if it is unknown.
@@ -19,7 +19,8 @@ import type { KeyState, MessagePosition } from './key-state.js';
 import { dayMs } from './window-calendar.js';
 
 /**
- * The start of 2001. An earlier time indicates an unset clock, because clocks without a battery restart at 1970 or 2000.
+ * The start of 2001. An earlier time indicates an unset clock, because clocks without a battery restart at 1970 or
+ * 2000.
  */
 export const unsetBeforeMs = 978_307_200_000;
 const yearMs = 365 * dayMs;

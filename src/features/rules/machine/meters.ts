@@ -34,8 +34,8 @@ export function toIncreases(
       before: meterStates[3 * length + index],
       earlierStep: meterStates[4 * length + index],
     };
-    // `undoWrongReadings` returns the usage that was counted for an earlier reading which this one proves wrong, or 0. `applyReading`
-    // then returns the increase for this reading. Both update `meter`.
+    // `undoWrongReadings` returns the usage that was counted for an earlier reading which this one proves wrong, or 0.
+    // `applyReading` then returns the increase for this reading. Both update `meter`.
     const wrongUsage = undoWrongReadings(meter, reading);
     if (wrongUsage !== 0) subtractUsage(state, index, wrongUsage, timeMs);
     inputs[index] = applyReading(meter, reading);

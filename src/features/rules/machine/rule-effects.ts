@@ -22,8 +22,8 @@ export interface RuleEffects {
   /** Adds the values of `with` to the variables of a message. */
   join(message: RuleMessage, variables: Record<string, unknown>): void;
   /**
-   * Emits an output. Its actions MUST run only after the state of the key has been stored and confirmed. `isFromTimerOrUser` is
-   * false for the direct result of an event.
+   * Emits an output. Its actions MUST run only after the state of the key has been stored and confirmed.
+   * `isFromTimerOrUser` is false for the direct result of an event.
    */
   output(key: string, output: KeyOutput, isFromTimerOrUser: boolean): void;
   /** Reports a failed expression whose error cannot be thrown to the sender of an event. */

@@ -85,7 +85,9 @@ export const receiverResource = fields({
       severity: list(choice(alarmSeverities), { single: true, min: 1 }),
       /** Only alarms of these rules. */
       rule: list(text({ max: 64 }), { single: true, min: 1, max: 100 }),
-      /** Only alarms of devices that have all these labels. Their names are case-insensitive, and their values are not. */
+      /**
+       * Only alarms of devices that have all these labels. Their names are case-insensitive, and their values are not.
+       */
       labels: map(text({ min: 0, max: 256 }), { max: 20 }),
     }),
     { single: true, max: 50 },

@@ -89,8 +89,8 @@ export class NodeTurn {
   }
 
   /**
-   * Like `scheduleLoad`, for timers and outputs, but the first call is synchronous. That call may be for 0 bytes, because some
-   * of their work needs no record.
+   * Like `scheduleLoad`, for timers and outputs, but the first call is synchronous. That call may be for 0 bytes,
+   * because some of their work needs no record.
    */
   readDue(read: ReadRecords): void {
     const bytesMax = this.#scheduledReads.has(read) ? 0 : Math.max(0, this.#dueBytes.left);

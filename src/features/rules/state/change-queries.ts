@@ -84,7 +84,9 @@ export class ChangeQueries {
   /** Queries that the next microtask sends, by owner. */
   #unsent = new Map<Owner, KeyQuery[]>();
   #bytes = 0;
-  /** Saturating counter from 0 to `changeScoreMax`. It rises when a query finds a change, and falls when one does not. */
+  /**
+   * Saturating counter from 0 to `changeScoreMax`. It rises when a query finds a change, and falls when one does not.
+   */
   #changeScore = 0;
   #skippedCount = 0;
   #lastMs = -Infinity;

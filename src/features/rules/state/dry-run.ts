@@ -75,8 +75,8 @@ function hasSameEncoding(left: unknown, right: unknown, codec: Codec): boolean {
 }
 
 /**
- * Simulates the effect of an event on a key. It updates no counters and emits no outputs. `realEffects` has the callbacks of
- * the running rule: lookups are passed on to it, while outputs and failures are only counted.
+ * Simulates the effect of an event on a key. It updates no counters and emits no outputs. `realEffects` has the
+ * callbacks of the running rule: lookups are passed on to it, while outputs and failures are only counted.
  */
 export class DryRun {
   readonly plan: RulePlan;

@@ -276,8 +276,8 @@ export class PresentState {
   }
 
   /**
-   * Passes `parts`, the past events that make up the value of a topic, newest first, to the alarm. `mayBackfill` returns
-   * false for a key that must be skipped.
+   * Passes `parts`, the past events that make up the value of a topic, newest first, to the alarm. `mayBackfill`
+   * returns false for a key that must be skipped.
    */
   async #evaluate(
     template: RuleMessage,

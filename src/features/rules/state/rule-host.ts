@@ -72,8 +72,8 @@ export interface RuleHost {
 /** Provides the devices whose reports match topic patterns. Device names are cluster-wide. */
 export interface DeviceFeed {
   /**
-   * Subscribes to changes in the directory. `onPossibleGap` is called when changes may have been missed. `ready` resolves
-   * when all nodes know the subscription, and never rejects.
+   * Subscribes to changes in the directory. `onPossibleGap` is called when changes may have been missed. `ready`
+   * resolves when all nodes know the subscription, and never rejects.
    */
   follow(
     patterns: readonly string[],

@@ -416,10 +416,10 @@ export class RuleState {
   }
 
   /**
-   * Stores an output now, and runs it after `waitMs`. `stepItemId` identifies the step and its `forEach` item, for which a
-   * key has at most one delayed output. If the key has moved, its next owner reruns the original output. While the
-   * cluster has a node of an earlier release, the output is dropped, because that node would run all actions for its
-   * record.
+   * Stores an output now, and runs it after `waitMs`. `stepItemId` identifies the step and its `forEach` item, for
+   * which a key has at most one delayed output. If the key has moved, its next owner reruns the original output. While
+   * the cluster has a node of an earlier release, the output is dropped, because that node would run all actions for
+   * its record.
    */
   delay(key: string, stepItemId: string, output: KeyOutput, waitMs: number): void {
     const slot = this.slot(this.#deps.placed.slotOf(key));

@@ -15,8 +15,8 @@ import type { DelayedOutputs } from '../state/delayed-outputs.js';
 import { NotifySteps } from './notify-steps.js';
 
 /**
- * The part of a stateful rule that stores delayed messages. `stepItemId` is the result of `toStepItemId`, and `hasAlarm` returns
- * `undefined` if this node does not own the key.
+ * The part of a stateful rule that stores delayed messages. `stepItemId` is the result of `toStepItemId`, and
+ * `hasAlarm` returns `undefined` if this node does not own the key.
  */
 interface KeyedRule {
   readonly state: {

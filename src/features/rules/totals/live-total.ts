@@ -287,8 +287,9 @@ export class LiveTotal {
 
   /**
    * Schedules the next tick at a multiple of `everyMs` on the wall clock, so that the timestamps stay the same when a
-   * key moves to another node. `previousTickMs` is the time of the previous tick, or 0 if there was none. If the timer of that
-   * tick fired early, the next multiple is still `previousTickMs`, and is skipped so that the tick does not run twice.
+   * key moves to another node. `previousTickMs` is the time of the previous tick, or 0 if there was none. If the timer
+   * of that tick fired early, the next multiple is still `previousTickMs`, and is skipped so that the tick does not run
+   * twice.
    */
   #scheduleTick(previousTickMs: number): void {
     const { clock } = this.#deps;

@@ -43,7 +43,8 @@ export class PacketFramer {
   }
 
   /**
-   * Consumes input and calls `onPacket` for each complete packet. The input and the packets are valid only during the call.
+   * Consumes input and calls `onPacket` for each complete packet. The input and the packets are valid only during the
+   * call.
    */
   push(bytes: Uint8Array, onPacket: (packet: Uint8Array) => FrameAction): FrameOutcome {
     if (this.#large !== undefined) {

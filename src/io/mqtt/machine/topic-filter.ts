@@ -83,8 +83,8 @@ export function widestFilters(filters: readonly string[]): readonly string[] {
 }
 
 /**
- * Whether `wide` matches a topic, or every topic of another filter. Both are given as levels. `#` counts as wider than `+/#`, although they
- * match the same topics, so that two different filters never cover each other.
+ * Whether `wide` matches a topic, or every topic of another filter. Both are given as levels. `#` counts as wider than
+ * `+/#`, although they match the same topics, so that two different filters never cover each other.
  */
 export function levelsCover(wide: readonly string[], narrow: readonly string[]): boolean {
   if (isHiddenFromWildcard(wide[0], narrow[0])) return false;
@@ -116,8 +116,8 @@ function isHiddenFromWildcard(wildcard = '', level = ''): boolean {
 
 /**
  * Returns the recipient of a point-to-point topic, whose messages go to one client only. That is the client id in
- * `$p2p/{clientId}/…` or, if `allowsParentForm` is set (the broker's option `p2p`), in `{parent}/p2p/{clientId}`, where the
- * parent is any first level. Returns `undefined` for any other topic.
+ * `$p2p/{clientId}/…` or, if `allowsParentForm` is set (the broker's option `p2p`), in `{parent}/p2p/{clientId}`, where
+ * the parent is any first level. Returns `undefined` for any other topic.
  *
  * The topic of a tenant, a customer who shares the cluster, begins with `$tenant/{name}/`. Its recipient is a client of
  * that tenant, so the id gets the tenant's prefix.

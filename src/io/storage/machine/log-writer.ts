@@ -383,8 +383,8 @@ export class LogWriter {
   }
 
   /**
-   * Updates the timestamp for new batches. It moves back only if the clock jumped back by more than `timestampSkewMsMax`.
-   * Otherwise all later records would keep a time in the far future, and never expire.
+   * Updates the timestamp for new batches. It moves back only if the clock jumped back by more than
+   * `timestampSkewMsMax`. Otherwise all later records would keep a time in the far future, and never expire.
    */
   #setTime(wallMs: number): void {
     if (this.#timeMs - wallMs > timestampSkewMsMax) {

@@ -50,8 +50,8 @@ function throwTooLarge(part: string, bytes: number, bytesMax: number): never {
 }
 
 /**
- * Writes a record at `at`, where `recordBytesUpperBound` bytes must be free, and returns its end offset. `offsetMs` is the
- * record's time relative to the batch's time.
+ * Writes a record at `at`, where `recordBytesUpperBound` bytes must be free, and returns its end offset. `offsetMs` is
+ * the record's time relative to the batch's time.
  */
 export function writeRecord(target: RecordTarget, at: number, record: LogRecord, offsetMs: number): number {
   const { bytes, view } = target;

@@ -33,7 +33,10 @@ export class ClusterView {
   #requiredPromisers: ReadonlySet<string> | undefined;
   /** The nodes that each present node has reported seeing. */
   readonly #views = new Map<string, ReadonlySet<string>>();
-  /** When this node last granted a lease to each node, in any epoch. `mayRemovedNodeHaveLease` uses it for ordinary slots. */
+  /**
+   * When this node last granted a lease to each node, in any epoch. `mayRemovedNodeHaveLease` uses it for ordinary
+   * slots.
+   */
   readonly #grantedToAnyEpochAt = new Map<string, MonotonicMs>();
   /** When this node last granted a lease to the current epoch of each present node. */
   readonly #grantedToCurrentEpochAt = new Map<string, MonotonicMs>();

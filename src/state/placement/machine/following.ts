@@ -66,8 +66,8 @@ export class Followings {
   }
 
   /**
-   * Handles changes that are numbered from `firstNumber` on. A live follower applies and acknowledges them. During a transfer,
-   * they are applied to the incoming records. Changes that are out of sequence are ignored.
+   * Handles changes that are numbered from `firstNumber` on. A live follower applies and acknowledges them. During a
+   * transfer, they are applied to the incoming records. Changes that are out of sequence are ignored.
    */
   onChange(slot: SlotState, following: Following, firstNumber: number, changes: readonly KeyChange[]): void {
     const { incoming } = following;

@@ -86,7 +86,8 @@ interface Proposal {
 }
 
 /**
- * Writes a claim by compare-and-set. `listedFollowers` are the followers that it lists; if there are none, the old list stays.
+ * Writes a claim by compare-and-set. `listedFollowers` are the followers that it lists; if there are none, the old list
+ * stays.
  */
 function propose(
   context: RoleContext,

@@ -54,7 +54,10 @@ export interface RoleEffects {
   count(event: PlacementEvent): void;
 }
 
-/** Events that a node counts. `partial`: a slot was owned by a node that is gone, and its last records may be missing here. */
+/**
+ * Events that a node counts. `partial`: a slot was owned by a node that is gone, and its last records may be missing
+ * here.
+ */
 export type PlacementEvent =
   | 'taken-over'
   | 'handed-over'

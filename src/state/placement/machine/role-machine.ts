@@ -276,7 +276,10 @@ export class RoleMachine {
     }
   }
 
-  /** Calls `done` when everything that can be read now is confirmed. Returns true if no wait is needed; then `done` is not called. */
+  /**
+   * Calls `done` when everything that can be read now is confirmed. Returns true if no wait is needed; then `done` is
+   * not called.
+   */
   whenConfirmed(index: number, done: WaitingChange['done']): boolean {
     const slot = this.context.slots[index];
     if (slot?.ownership === undefined) done(undefined);
@@ -565,8 +568,8 @@ export class RoleMachine {
   }
 
   /**
-   * Starts a takeover if the limits allow it. Returns true if `TakeoverScheduler` has deferred the slot, so that it need
-   * not stay due. Handovers have a limit of their own.
+   * Starts a takeover if the limits allow it. Returns true if `TakeoverScheduler` has deferred the slot, so that it
+   * need not stay due. Handovers have a limit of their own.
    */
   #takeOver(slot: SlotState): boolean {
     const { throttle, directory } = this.context;

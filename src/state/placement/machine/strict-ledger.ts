@@ -41,7 +41,10 @@ export interface StrictLedger {
   /** True if slots without listed replicas may have records from a time when the role was not strict. */
   readonly mayHaveNonStrictRecords: boolean;
   claimOf(slot: number): LedgerEntry | undefined;
-  /** True if the registry lists replicas for the slot, or an operator has deleted its claim. A new registry knows no slot. */
+  /**
+   * True if the registry lists replicas for the slot, or an operator has deleted its claim. A new registry knows no
+   * slot.
+   */
   knows(slot: number): boolean;
   /** True if an operator has declared a node lost, which discards its records. */
   isLost(node: string): boolean;

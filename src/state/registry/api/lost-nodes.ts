@@ -1,7 +1,10 @@
 import type { Unlisten } from '../../../base/listeners.js';
 import type { Registry } from '../api.js';
 
-/** An operator declares a node lost for good with a key `/lost/NAME` below this path. The node removes it when it joins again. */
+/**
+ * An operator declares a node lost for good with a key `/lost/NAME` below this path. The node removes it when it joins
+ * again.
+ */
 export const lostNodesPath = '/lost';
 
 /** The key that declares a node lost. */

@@ -8,7 +8,10 @@ export interface RegistryEntry {
   /** Such as `/config/limits`. A key needs no parent, and may have keys below it. */
   readonly path: string;
   readonly value: string;
-  /** The revision of the commit that wrote this value. Revisions are above 0 and grow with each commit, not always by one. */
+  /**
+   * The revision of the commit that wrote this value. Revisions are above 0 and grow with each commit, not always by
+   * one.
+   */
   readonly revision: number;
   /** The revision of the commit that created the key. */
   readonly created: number;
@@ -30,12 +33,17 @@ export interface RegistryCondition {
   readonly revision: number;
 }
 
-/** Writes or deletes one key. With `session`, the key is deleted when that session ends. Deleting a missing key is not an error. */
+/**
+ * Writes or deletes one key. With `session`, the key is deleted when that session ends. Deleting a missing key is not
+ * an error.
+ */
 export type RegistryWrite =
   | { readonly type: 'put'; readonly path: string; readonly value: string; readonly session?: string }
   | { readonly type: 'delete'; readonly path: string };
 
-/** If all conditions hold, all writes happen at one revision. Otherwise none happens. A path is written at most once. */
+/**
+ * If all conditions hold, all writes happen at one revision. Otherwise none happens. A path is written at most once.
+ */
 export interface RegistryCommit {
   readonly conditions?: readonly RegistryCondition[];
   readonly writes: readonly RegistryWrite[];

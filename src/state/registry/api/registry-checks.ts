@@ -24,7 +24,10 @@ export function checkRoot(path: unknown): void {
   if (path !== '/') checkPath(path);
 }
 
-/** The path for a name that a program chose, such as the name of a lock. A slash in the name does not begin another level. */
+/**
+ * The path for a name that a program chose, such as the name of a lock. A slash in the name does not begin another
+ * level.
+ */
 export function nameToPath(root: string, name: unknown): string {
   if (typeof name !== 'string' || name === '') throw invalid(`give a name, not ${describeGiven(name)}`);
   const path = `${root}/${name.replaceAll(/[%/\p{Cc}]/gu, encodeURIComponent).replace(/^\./, '%2E')}`;

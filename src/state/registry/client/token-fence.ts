@@ -1,7 +1,9 @@
 import { ClusterError } from '../../../base/errors.js';
 import { checkInteger } from '../../../base/option-checks.js';
 
-/** Protects a resource from earlier holders of a lock: it remembers the highest fencing token and refuses lower ones. */
+/**
+ * Protects a resource from earlier holders of a lock: it remembers the highest fencing token and refuses lower ones.
+ */
 export class TokenFence {
   #highest: number;
 
@@ -15,7 +17,10 @@ export class TokenFence {
     return this.#highest;
   }
 
-  /** Throws `conflict` if a higher token was seen. Change the resource directly afterwards, without an `await` in between. */
+  /**
+   * Throws `conflict` if a higher token was seen. Change the resource directly afterwards, without an `await` in
+   * between.
+   */
   check(token: number): void {
     checkInteger('the token', token, 1, Number.MAX_SAFE_INTEGER);
     if (token < this.#highest) {

@@ -62,7 +62,10 @@ export async function awaitStatus(
   }
 }
 
-/** Fetches the status of all voters. The voter list is taken from the `seedAddresses` node with the highest commit index. */
+/**
+ * Fetches the status of all voters. The voter list is taken from the `seedAddresses` node with the highest commit
+ * index.
+ */
 export async function fetchVoterStatuses(
   links: Parameters<typeof fetchStatus>[0],
   seedAddresses: readonly string[],

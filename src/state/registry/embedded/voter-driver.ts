@@ -51,8 +51,8 @@ export interface VoterListener {
  *
  * Clients are served only while `#service` exists. It is created when this voter leads and has committed its whole log,
  * and discarded when leadership ends or a transfer begins. Messages, ticks and completed writes reach the machine
- * through `#runStep`, and are followed by a flush, in which the machine writes and sends what it has collected. A leader
- * defers the flush to the end of the event-loop turn, to batch its work.
+ * through `#runStep`, and are followed by a flush, in which the machine writes and sends what it has collected. A
+ * leader defers the flush to the end of the event-loop turn, to batch its work.
  *
  * Any failed write or exception stops the driver for good. It can no longer know what is on its disk, so it must send
  * no more messages.
@@ -380,7 +380,10 @@ export class VoterDriver {
       .catch((error: unknown) => logger.debug('the length of the log of the registry was not noted', { error }));
   }
 
-  /** Replaces the committed entries with a snapshot. With `erasesOldRecords`, none of them remains in the log or on the disk. */
+  /**
+   * Replaces the committed entries with a snapshot. With `erasesOldRecords`, none of them remains in the log or on the
+   * disk.
+   */
   #compact(erasesOldRecords = false): Promise<void> {
     const { commit: index, log } = this.machine;
     const term = must(log.termAt(index), 'the term of a committed entry');

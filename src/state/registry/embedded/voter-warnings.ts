@@ -14,9 +14,9 @@ const undialableWarning: Omit<Concern, 'subject'> = {
 };
 
 /**
- * Returns one warning for each voter that does not respond at its address. `reachabilityOf` returns `dialed` for a healthy
- * voter, `undialed` for one that responds only on a connection that it opened itself, and otherwise `silent`. The
- * `drain` command depends on the format of `subject`.
+ * Returns one warning for each voter that does not respond at its address. `reachabilityOf` returns `dialed` for a
+ * healthy voter, `undialed` for one that responds only on a connection that it opened itself, and otherwise `silent`.
+ * The `drain` command depends on the format of `subject`.
  */
 export function findVoterWarnings(
   voters: readonly Voter[],
@@ -40,9 +40,9 @@ export function findVoterWarnings(
 }
 
 /**
- * Reports a difference between the voters in the options (`configuredVoters`, where `self` means this node alone) and the actual
- * ones. Only too few voters is a risk. After a voter was replaced or removed, running nodes have the old option until
- * they restart, which is harmless.
+ * Reports a difference between the voters in the options (`configuredVoters`, where `self` means this node alone) and
+ * the actual ones. Only too few voters is a risk. After a voter was replaced or removed, running nodes have the old
+ * option until they restart, which is harmless.
  */
 export function compareVoters(
   configuredVoters: readonly string[] | 'self',

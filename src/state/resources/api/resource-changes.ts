@@ -3,7 +3,8 @@
  * Commands and other features use it.
  *
  * `defineWire` creates the typed descriptor of one RPC method. For rolling upgrades, a descriptor can also have
- * `findSupportingNodes`, which returns the nodes whose release supports a given input, or `undefined` if any node will do.
+ * `findSupportingNodes`, which returns the nodes whose release supports a given input, or `undefined` if any node will
+ * do.
  *
  * A command either calls the service directly, with the cluster key, or logs in at a node's web console, which relays
  * the call for that user.

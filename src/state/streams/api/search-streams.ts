@@ -13,9 +13,9 @@ import { strictStreamsPath } from './strict-replicas.js';
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
 /**
- * Adds the streams of tenants to a search, including those whose nodes are offline. `itemType` is the label under which the
- * user sees their count. `tenantOf` returns the tenant of a stream, or `undefined` to skip it. Consumers and replicas
- * are removed with their stream.
+ * Adds the streams of tenants to a search, including those whose nodes are offline. `itemType` is the label under which
+ * the user sees their count. `tenantOf` returns the tenant of a stream, or `undefined` to skip it. Consumers and
+ * replicas are removed with their stream.
  */
 export async function searchStreams(
   host: FeatureHost,
@@ -37,7 +37,8 @@ export async function searchStreams(
     const stillExists =
       streams.definitionOf(name) !== undefined ||
       (await host.api(registry).get(`${strictStreamsPath}/${name}`)) !== undefined;
-    // Every node reports the stream, and `reportShared` makes it count once. Sizes are summed, so only the leader gives one.
+    // Every node reports the stream, and `reportShared` makes it count once. Sizes are summed, so only the leader gives
+    // one.
     if (stillExists) {
       search.reportShared(itemType, tenantOf(name), () => removeStream(host, name), findLeaderBytes(host, name));
     }

@@ -218,9 +218,9 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Adds a member, whose program has the options `memberSettings`. `sink` receives its events. `supportsExclusiveTurns` is true if the
-   * member supports *exclusive turns*, in which an event that is suspected of causing a crash runs while nothing else
-   * runs in its process. Earlier releases do not.
+   * Adds a member, whose program has the options `memberSettings`. `sink` receives its events. `supportsExclusiveTurns`
+   * is true if the member supports *exclusive turns*, in which an event that is suspected of causing a crash runs while
+   * nothing else runs in its process. Earlier releases do not.
    */
   join(sink: MemberSink, memberSettings: ConsumerSettings, supportsExclusiveTurns: boolean): MemberPort {
     const removeOptions = this.#options.add(memberSettings);

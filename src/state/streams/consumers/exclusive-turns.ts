@@ -63,7 +63,8 @@ export class ExclusiveTurns {
     this.#cancelTimer?.();
     this.#running = undefined;
     this.isPaused = false;
-    // Resume the other members first, because `#pauseIfTurnRequested` pauses them again if a member is waiting for a turn.
+    // Resume the other members first, because `#pauseIfTurnRequested` pauses them again if a member is waiting for a
+    // turn.
     for (const one of this.members) if (one !== member && !this.#waiting.has(one)) one.resume();
     this.#pauseIfTurnRequested();
     return member.resume();

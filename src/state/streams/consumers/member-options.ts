@@ -23,7 +23,9 @@ export class MemberOptions {
   readonly #alarm: Alarm;
   #graceEndsAtMs: number;
 
-  /** `getCurrent` returns the current options. If a call of `adopt` does not change them, it is retried after `graceMs`. */
+  /**
+   * `getCurrent` returns the current options. If a call of `adopt` does not change them, it is retried after `graceMs`.
+   */
   constructor(clock: Clock, getCurrent: () => ConsumerSettings, adopt: (given: ConsumerSettings) => void) {
     this.#clock = clock;
     this.#getCurrent = getCurrent;

@@ -59,8 +59,8 @@ export interface OpeningState {
  * loop of a program, identified by a number. The class does no I/O: `ConsumerCoordinator` drives it on the stream's
  * leader.
  *
- * The driver reads the stream and offers events in order, at most `offerCapacity` at a time. An offered event is _open_ until
- * it is finished. It is `queued` for a member, `behind` an earlier event of its key, `flying` to or at a member,
+ * The driver reads the stream and offers events in order, at most `offerCapacity` at a time. An offered event is _open_
+ * until it is finished. It is `queued` for a member, `behind` an earlier event of its key, `flying` to or at a member,
  * `resting` until its retry, or `burying` while it is written to the dead-letter stream.
  *
  * Events of one key (by default the topic) are delivered one at a time, so they stay in order across members and

@@ -108,9 +108,9 @@ export function hasLeaderLostTail(replica: Candidate, leader: TermHistory): bool
     return true;
   }
   if (last === undefined || !followersOfTerm(last).includes(replica.node)) return false;
-  // The leader's history does not have the last term of `replica`. With a single follower, that means a loss. With more,
-  // another follower may have taken over before it learned of that term, so it is a loss only if the same node still
-  // led the next term.
+  // The leader's history does not have the last term of `replica`. With a single follower, that means a loss. With
+  // more, another follower may have taken over before it learned of that term, so it is a loss only if the same node
+  // still led the next term.
   if (!leader.terms.some(({ id }) => id === last.id)) {
     return last.others === undefined || leader.terms.find(isUnknownToReplica)?.home === last.home;
   }

@@ -50,14 +50,16 @@ export class ReadingCapacity {
     return this.#largeRecordQueue.run(work);
   }
 
-  /** If `slice` is a large record, returns a promise that resolves when `EventReader.decodeLargeRecord` has decoded it. */
+  /**
+   * If `slice` is a large record, returns a promise that resolves when `EventReader.decodeLargeRecord` has decoded it.
+   */
   prepareLarge(reader: EventReader, slice: readonly LogBatch[], isNeeded: () => boolean): Promise<void> | undefined {
     return countBytes(slice) > turnBytes ? this.decodeLarge(reader.decodeLargeRecord(slice, isNeeded)) : undefined;
   }
 
   /**
-   * Records that a reader now holds `bytes` of records instead of `previousBytes`. A large record counts as 0, because it is
-   * decoded alone and nothing is decoded ahead of it.
+   * Records that a reader now holds `bytes` of records instead of `previousBytes`. A large record counts as 0, because
+   * it is decoded alone and nothing is decoded ahead of it.
    */
   updateHeldBytes(previousBytes: number, bytes: number): void {
     this.#heldBytes += (bytes > sliceBytesMax ? 0 : bytes) - (previousBytes > sliceBytesMax ? 0 : previousBytes);

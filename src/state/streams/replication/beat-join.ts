@@ -46,8 +46,8 @@ export class BeatJoin {
   }
 
   /**
-   * Whether some node is about to send a batch: it is still active, but its last batch came more than `waitMsMax` before
-   * `sinceMs`, the start of the current wait.
+   * Whether some node is about to send a batch: it is still active, but its last batch came more than `waitMsMax`
+   * before `sinceMs`, the start of the current wait.
    */
   #isAnotherBatchExpected(sinceMs: number): boolean {
     for (const [node, lastMs] of this.#lastBatchMsByNode) {

@@ -151,8 +151,8 @@ export class HeldStream {
   #hasDroppedForSpace = false;
 
   /**
-   * `mayDropUnilaterally` decides whether a nearly full disk may drop records without a leader on another node having deleted
-   * them first. That is the case to decide while this node is the leader, or the stream has none.
+   * `mayDropUnilaterally` decides whether a nearly full disk may drop records without a leader on another node having
+   * deleted them first. That is the case to decide while this node is the leader, or the stream has none.
    */
   constructor(row: HeldRow, parts: ReplicationParts, mayDropUnilaterally: (isFull: boolean) => boolean) {
     this.run = parts.newId();
@@ -184,7 +184,8 @@ export class HeldStream {
   }
 
   /**
-   * True if files of the log were deleted externally. The node does not count as a replica then, until `restartAsNewReplica`.
+   * True if files of the log were deleted externally. The node does not count as a replica then, until
+   * `restartAsNewReplica`.
    */
   get hasMissingFiles(): boolean {
     return this.#missingFrom !== undefined;
@@ -328,7 +329,10 @@ export class HeldStream {
     await this.open();
   }
 
-  /** Like `reopen`, but rejects if the files have lost records while they were open. Another replica may still have those. */
+  /**
+   * Like `reopen`, but rejects if the files have lost records while they were open. Another replica may still have
+   * those.
+   */
   async reopenIntact(): Promise<void> {
     const { end } = this.log;
     await this.reopen();

@@ -147,8 +147,8 @@ export class InSyncList {
     // `isGrowing` lets a formerly unreplicated stream continue alone, which ends with its first listed follower.
     if (held.row.isGrowing === true) await held.save({ isGrowing: undefined });
     const others = proposed.map(({ name, start }) => ({ name, ...must(start, 'the answer of a complete copy') }));
-    // `holder` is the id of a replica, and `run` the id of its current start. `listInSync` returns false if this leader is
-    // deposed.
+    // `holder` is the id of a replica, and `run` the id of its current start. `listInSync` returns false if this leader
+    // is deposed.
     const replicas = [{ name: this.#parts.self, holder: held.row.holder, run: held.run }, ...others];
     if ((await strict?.listInSync(firstTerm.id, replicas)) === false) this.#isDeposed = true;
     this.#registrySeenAtMs = this.#parts.clock.now();
@@ -197,7 +197,10 @@ export class InSyncList {
     if (this.#state.kind === 'alone') this.#confirmUpTo(this.#leader.held.log.end, this.#leader.state.revision, 1);
   }
 
-  /** Confirms what all `joining` and `complete` followers have stored, listed or not. That covers each list that may be stored. */
+  /**
+   * Confirms what all `joining` and `complete` followers have stored, listed or not. That covers each list that may be
+   * stored.
+   */
   confirmReplicated(): void {
     const state = this.#state;
     if (state.kind === 'stale' || state.kind === 'alone' || !this.isLeading) return;

@@ -105,7 +105,9 @@ export class OtherReplicas {
   }
 }
 
-/** Queries the status of every node with a data directory. The node `unresponsive` is skipped, and counts as offline. */
+/**
+ * Queries the status of every node with a data directory. The node `unresponsive` is skipped, and counts as offline.
+ */
 export async function queryOtherReplicas(
   row: HeldRow,
   self: Candidate,

@@ -68,7 +68,8 @@ export class PartitionSpread {
     const completePartitions = partitions.flatMap(
       ({ name, place: { present, home: leader, copies: followers = [], definition } }) => {
         if (!present || followers.length + 1 < Math.min(definition.copies ?? 1, nodes.length)) return [];
-        // If some nodes have work that only the leader can do, such as sending a queue, only they may become the leader.
+        // If some nodes have work that only the leader can do, such as sending a queue, only they may become the
+        // leader.
         const preferred = [
           ...directory.findPreferredLeaders(name),
           ...(directory.isPreferredLeader(name) ? [self] : []),

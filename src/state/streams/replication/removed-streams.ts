@@ -59,8 +59,8 @@ export class RemovedStreams {
   }
 
   /**
-   * Like `add`, for a stream of which this node has a replica. Without a `tombstone` from another node, this node is the one
-   * that removes it.
+   * Like `add`, for a stream of which this node has a replica. Without a `tombstone` from another node, this node is
+   * the one that removes it.
    */
   addForReplica({ stream, id, terms }: HeldRow, tombstone: RemovalNote | undefined): void {
     this.add({ ...(tombstone ?? { history: termsToHistory(terms, this.#parts.self) }), stream, id });

@@ -68,7 +68,10 @@ export class Repairs {
     return this.#withRepairs(readRetained(this.#log, from), (corrupt) => this.#fetch(corrupt));
   }
 
-  /** Like `read`, but waits at corrupt records while a node that may have them is offline, for at most `offlineWaitMsMax`. */
+  /**
+   * Like `read`, but waits at corrupt records while a node that may have them is offline, for at most
+   * `offlineWaitMsMax`.
+   */
   readPatiently(from: number): LogReader {
     const { clock } = this.#parts;
     return this.#withRepairs(this.#log.read(from), async (corrupt) => {

@@ -10,9 +10,9 @@
  * failed and one because of its disk. Its logs are merged after a partition. In stored and wire names, `home` is the
  * leader and `copy` a follower.
  *
- * `ReplicationPolicy` decides which followers the stream should have. `InSyncList` stores the list, confirms records, and has
- * the invariants. `ReplicaSet` runs a session with each follower, and changes the list until it matches the policy.
- * `ReplicatedLeader` calls `tick` periodically, and `wake` for new records.
+ * `ReplicationPolicy` decides which followers the stream should have. `InSyncList` stores the list, confirms records,
+ * and has the invariants. `ReplicaSet` runs a session with each follower, and changes the list until it matches the
+ * policy. `ReplicatedLeader` calls `tick` periodically, and `wake` for new records.
  *
  * A follower goes through three stages, and never back:
  *
@@ -337,7 +337,10 @@ export class ReplicaSet {
     this.inSync.confirmReplicated();
   }
 
-  /** Removes the complete followers that are neither listed nor about to be, and the learners once the list is full. The list MUST be `stored`. */
+  /**
+   * Removes the complete followers that are neither listed nor about to be, and the learners once the list is full. The
+   * list MUST be `stored`.
+   */
   #removeSurplus(listed: readonly Follower[]): void {
     const chosen = this.policy.chooseInSync();
     const isListFull = listed.length >= this.policy.desiredCount;

@@ -251,7 +251,10 @@ export class ReplicatedLeader {
     if (term !== undefined) await this.#held.save({ confirmed: { term, next } });
   }
 
-  /** The follower to hand over to, by the most urgent reason: disk space, work that needs the leader, and then speed or balance. */
+  /**
+   * The follower to hand over to, by the most urgent reason: disk space, work that needs the leader, and then speed or
+   * balance.
+   */
   get #nextLeader(): string | undefined {
     return this.spaceSearch.target ?? this.replicaSet.policy.preferredLeader ?? this.replicaSet.policy.handoverTarget;
   }

@@ -57,8 +57,8 @@ const announceWaitMs = 500;
 
 /**
  * All replicated streams of which this node has records, with one `StreamReplica` for each. `LocalStreams` calls it to
- * create, redefine and remove streams, and other nodes call it as their `ReplicationPeer`. It routes each call to the right
- * replica, which makes the decisions.
+ * create, redefine and remove streams, and other nodes call it as their `ReplicationPeer`. It routes each call to the
+ * right replica, which makes the decisions.
  *
  * `start` loads the replicas from the state store, and deletes those of removed streams. From then on, one timer lets
  * each replica check its role, rebalances partitions and scans for corruption. Changes in the directory trigger the

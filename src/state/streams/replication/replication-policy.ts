@@ -152,7 +152,10 @@ export class ReplicationPolicy {
     ]);
   }
 
-  /** Updates the preferred leaders and the avoided nodes. A degraded node is not avoided if the leader's work can run on no healthy one. */
+  /**
+   * Updates the preferred leaders and the avoided nodes. A degraded node is not avoided if the leader's work can run on
+   * no healthy one.
+   */
   update(degraded: readonly string[]): void {
     this.#preferred.update(this.#isLeaving, degraded);
     this.#avoided = degraded.filter((name) => !this.#preferred.nodes.includes(name));
@@ -230,7 +233,9 @@ export class ReplicationPolicy {
     }
   }
 
-  /** The complete followers that should be listed. One on a node that is leaving counts only while there is no other. */
+  /**
+   * The complete followers that should be listed. One on a node that is leaving counts only while there is no other.
+   */
   chooseInSync(): readonly Follower[] {
     const staying = this.#completeOnStayingNodes.filter((follower) => !this.shouldBeLearner(follower));
     const spread = this.#choice.sortByIsolation(staying.length > 0 ? staying : this.#completeFollowers);

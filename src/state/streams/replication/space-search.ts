@@ -11,7 +11,9 @@ const resultAgeMaxMs = 12_000;
 /** How long a leader with a nearly full disk retains its records for a replica that is offline or behind. */
 const replicaWaitMsMax = 600_000;
 
-/** The followers that have every confirmed record (`complete`), and the nodes that may become the leader (`electable`). */
+/**
+ * The followers that have every confirmed record (`complete`), and the nodes that may become the leader (`electable`).
+ */
 interface Followers {
   readonly complete: readonly string[];
   readonly electable: readonly string[];
@@ -75,8 +77,8 @@ export class SpaceSearch {
     const { self, clock } = this.#parts;
     const { complete, electable } = this.#listFollowers();
     // Also query the nodes of the last term (period of leadership) that had a follower (`copy`). They are offline or
-    // behind now, but may have space and be worth waiting for. `electable` comes first in `names`, so that its indexes match
-    // those of `hasSpaceResults`.
+    // behind now, but may have space and be worth waiting for. `electable` comes first in `names`, so that its indexes
+    // match those of `hasSpaceResults`.
     const lastReplicatedTerm = this.#held.row.terms.findLast(({ copy }) => copy !== undefined);
     const formerReplicas = lastReplicatedTerm === undefined ? [] : replicasOfTerm(lastReplicatedTerm);
     const names = [...electable, ...formerReplicas.filter((name) => name !== self && !complete.includes(name))];

@@ -56,8 +56,8 @@ interface Session {
 
 /**
  * The role of this node in one replicated stream: it runs elections, takes over, follows a leader, and steps down.
- * `ReplicatedStreams` routes the calls of other nodes to it, and calls `checkRole` periodically, which compares the role
- * with the stream directory and corrects it. See docs/internals/replication.md.
+ * `ReplicatedStreams` routes the calls of other nodes to it, and calls `checkRole` periodically, which compares the
+ * role with the stream directory and corrects it. See docs/internals/replication.md.
  *
  * A _term_ is a period with one leader and the same followers. A record is _confirmed_ when all in-sync replicas have
  * it. A _strict_ stream names its leader and those replicas in a registry entry, so that it never has two leaders.
@@ -308,8 +308,8 @@ export class StreamReplica {
   }
 
   /**
-   * Deletes the stream on this node. Without a `tombstone` from another node, also deletes its registry entry. It does not
-   * open the log, because the disk may refuse that.
+   * Deletes the stream on this node. Without a `tombstone` from another node, also deletes its registry entry. It does
+   * not open the log, because the disk may refuse that.
    */
   remove(tombstone?: RemovalNote): Promise<void> {
     return this.#serialize(async () => (this.#isRemoved ? undefined : this.#remove(tombstone)));
@@ -453,8 +453,8 @@ export class StreamReplica {
   }
 
   /**
-   * Runs the election, and takes over if this node wins. `hasOlderStream` is true if the announced leader has a younger stream
-   * of the same name. `unresponsive` names a leader that is being deposed, and is not queried.
+   * Runs the election, and takes over if this node wins. `hasOlderStream` is true if the announced leader has a younger
+   * stream of the same name. `unresponsive` names a leader that is being deposed, and is not queried.
    */
   async #runElection(hasOlderStream: boolean, unresponsive?: string): Promise<void> {
     const { clock } = this.#parts;

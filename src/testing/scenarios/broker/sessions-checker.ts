@@ -13,7 +13,10 @@ export interface SentMessage {
   readonly mustArrive: boolean;
 }
 
-/** The guarantees to check in addition to arrival: no duplicates (`isExactlyOnce`, which only applies to QoS 2), and order. */
+/**
+ * The guarantees to check in addition to arrival: no duplicates (`isExactlyOnce`, which only applies to QoS 2), and
+ * order.
+ */
 export interface DeliveryGuarantees {
   readonly isExactlyOnce: boolean;
   readonly isOrdered: boolean;
@@ -109,8 +112,8 @@ export interface ClientsAtEnd {
 
 /**
  * Checks that a client id has only one connection, that persistent sessions survive, and that a will is published
- * exactly once for a client that has gone. If `hasFullGuarantees` is false, after a partition, only the checks of connected
- * clients apply.
+ * exactly once for a client that has gone. If `hasFullGuarantees` is false, after a partition, only the checks of
+ * connected clients apply.
  */
 export function findClientViolations(
   { sameIdClients: twins, persistentClients: roamers, devices, wills }: ClientsAtEnd,

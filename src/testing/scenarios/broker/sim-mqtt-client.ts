@@ -71,7 +71,10 @@ export class SimMqttClient {
     return this.#outgoing.size;
   }
 
-  /** Connects to a node. An earlier connection stays open and silent, like that of a device that has changed its network. */
+  /**
+   * Connects to a node. An earlier connection stays open and silent, like that of a device that has changed its
+   * network.
+   */
   connect(node: string): void {
     const attempt = (this.#attempt += 1);
     this.#connection = undefined;

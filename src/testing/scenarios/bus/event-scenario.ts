@@ -278,8 +278,8 @@ class EventRun {
   }
 
   /**
-   * Tracks a request or confirmation, which must settle within `requestTimeoutMs`. `then` receives its result, and `what`
-   * names it in violations.
+   * Tracks a request or confirmation, which must settle within `requestTimeoutMs`. `then` receives its result, and
+   * `what` names it in violations.
    */
   #trackPending<T>(host: EventNode, what: string, promise: Promise<T>, then: (value: T) => void): void {
     host.pendingCount += 1;

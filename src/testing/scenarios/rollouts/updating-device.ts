@@ -24,8 +24,8 @@ const networkMs = 5;
 
 /**
  * A simulated device for tests of firmware rollouts, which speaks the JSON device protocol. When it gets an order,
- * which is the command `firmware` with the version to install, it reacts according to its `behaviour` and reports to the
- * checker. It restarts between its last progress event and reporting the new version.
+ * which is the command `firmware` with the version to install, it reacts according to its `behaviour` and reports to
+ * the checker. It restarts between its last progress event and reporting the new version.
  */
 export class UpdatingDevice {
   readonly name: string;

@@ -78,8 +78,8 @@ const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attem
  * One run of the replication scenario. All nodes and an edge append to the stream `jobs`, and the nodes share one
  * consumer.
  *
- * A plan with `concurrentLosses` runs three rounds. Each waits for complete replicas, and then kills that many of them, sometimes
- * wiping or restoring their disks. Other plans inject six random faults that may overlap.
+ * A plan with `concurrentLosses` runs three rounds. Each waits for complete replicas, and then kills that many of them,
+ * sometimes wiping or restoring their disks. Other plans inject six random faults that may overlap.
  *
  * After all faults are repaired, the nodes must agree on one leader with all its replicas, and no other node may still
  * have records. The stream must contain every acknowledged record exactly once, and the consumer must have handled
@@ -418,7 +418,8 @@ class ReplicationRun {
   }
 
   /**
-   * Advances simulated time until `check` finds no violation. Throws with the remaining violations after `recoveryMaxMs`.
+   * Advances simulated time until `check` finds no violation. Throws with the remaining violations after
+   * `recoveryMaxMs`.
    */
   async #waitForNoViolations(check: () => Promise<readonly string[]>): Promise<void> {
     const runCheck = (): Promise<readonly string[]> =>

@@ -53,8 +53,8 @@ const compress = promisify(gzip);
  * The bridge connector that posts batches to a webhook or to the HTTP interface of a database.
  *
  * The `HttpFormat` turns a batch into one request body. If the server rejects the request because of its content (a
- * `Refusal`), `BatchOutcome` bisects the batch to find the bad messages. Other errors fail the connection, so the bridge
- * retries or fails over.
+ * `Refusal`), `BatchOutcome` bisects the batch to find the bad messages. Other errors fail the connection, so the
+ * bridge retries or fails over.
  *
  * A rejected message normally goes to the dead letters. But a misconfigured server may reject everything, which must
  * not empty the queue. A rejection is therefore only trusted if the server has accepted a request in both this batch
@@ -299,7 +299,10 @@ function escapePath(path: string): string {
   return (path.startsWith('/') ? path : `/${path}`).replaceAll(/[^!-~]+/g, encodeURIComponent);
 }
 
-/** The headers that sign a body by the Standard Webhooks specification. The same messages always have the same `webhook-id`. */
+/**
+ * The headers that sign a body by the Standard Webhooks specification. The same messages always have the same
+ * `webhook-id`.
+ */
 function signWebhook(body: Uint8Array, ids: readonly string[], secret: string, nowMs: number): Record<string, string> {
   const id = `msg_${createHash('sha256').update(JSON.stringify(ids)).digest('hex').slice(0, 32)}`;
   const timestamp = String(Math.floor(nowMs / 1000));

@@ -10,7 +10,8 @@ import type { HttpResponse } from '../../../../io/http-client/http-client.js';
 import type { Refusal } from '../outcome.js';
 
 /**
- * Matches ClickHouse's error codes for values that it cannot parse. It returns some of these row errors with status 500.
+ * Matches ClickHouse's error codes for values that it cannot parse. It returns some of these row errors with status
+ * 500.
  */
 const clickHouseRowError = /^Code: (?:6|25|26|27|38|41|53|69|70|72|117|130|131|349|376|469|691)\b/;
 /**

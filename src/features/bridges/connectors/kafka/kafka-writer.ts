@@ -69,8 +69,8 @@ const retryMs = 100;
 
 /**
  * The Kafka producer for one connection of a bridge. `send` groups a batch by partition, encodes one record batch for
- * each, and sends one Produce request to each leader. If a partition rejects its records, `BatchOutcome` bisects them to
- * find the bad ones.
+ * each, and sends one Produce request to each leader. If a partition rejects its records, `BatchOutcome` bisects them
+ * to find the bad ones.
  *
  * With idempotence, the writer tracks the sequence number of each partition itself:
  * - A sequence number only advances when Kafka has confirmed the batch.

@@ -13,7 +13,9 @@ export interface PartitionBatch {
 const allReplicas = -1;
 const unknownError = -1;
 
-/** Sends one Produce request, version 7. Resolves with Kafka's error code for each batch, which is 0 if it is stored. */
+/**
+ * Sends one Produce request, version 7. Resolves with Kafka's error code for each batch, which is 0 if it is stored.
+ */
 export async function produce(
   { kafka, context }: KafkaClient,
   connection: Connection,

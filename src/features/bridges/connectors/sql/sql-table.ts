@@ -75,7 +75,10 @@ export class SqlTable {
     }
   }
 
-  /** Reads the types of the columns, and resolves with true if they have changed. Rejects if the table or a column is missing. */
+  /**
+   * Reads the types of the columns, and resolves with true if they have changed. Rejects if the table or a column is
+   * missing.
+   */
   async readTypes(): Promise<boolean> {
     const { table, columns } = this.mapping;
     // With only `LIMIT 0`, PostgreSQL would plan the query for each partition, and wait for the lock of each.

@@ -71,8 +71,8 @@ export class BrokerSlot {
   }
 
   /**
-   * Loads the slot from its records, and yields whenever `isSliceUsedUp` returns true. Until it has finished, only `unload`
-   * may be called.
+   * Loads the slot from its records, and yields whenever `isSliceUsedUp` returns true. Until it has finished, only
+   * `unload` may be called.
    */
   *load({ records: all, absence }: SlotStart, isSliceUsedUp: IsFull = countSteps(loadStepsPerSlice)): Sliced<void> {
     const records = yield* SlotRecords.read(all, isSliceUsedUp);
@@ -169,8 +169,8 @@ export class BrokerSlot {
       return codes.success;
     }
     const session = clients.sessionOf(client);
-    // A PUBREL. The client may now reuse the packet identifier. `packetIdUses` counts how often each identifier was released,
-    // so that the next message with it gets a different message id, and is not taken for a duplicate.
+    // A PUBREL. The client may now reuse the packet identifier. `packetIdUses` counts how often each identifier was
+    // released, so that the next message with it gets a different message id, and is not taken for a duplicate.
     if (command.kind === 'release') {
       clients.packetIdUses.onRelease(client.clientId, command.packetId);
       return session.closeIncoming(command.packetId) ? codes.success : codes.packetIdUnknown;

@@ -195,7 +195,10 @@ export interface SendNotice {
   readonly message: Uint8Array | undefined;
 }
 
-/** A message for a connection, which no slot stores. `tried` lists the members of a shared subscription that were chosen so far. */
+/**
+ * A message for a connection, which no slot stores. `tried` lists the members of a shared subscription that were chosen
+ * so far.
+ */
 export interface DirectNotice {
   readonly kind: 'direct';
   readonly connection: string;

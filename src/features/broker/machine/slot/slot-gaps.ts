@@ -50,7 +50,8 @@ interface Gap {
  * buffered messages, and `start` delivers them.
  *
  * `tick` derives the `GapState` from the time and from the nodes that are back. The state is `closed` once all are back
- * for `mergedMs`. The buffer is deleted after they are back for `bufferRetentionMs`, or when the gap is older than `gapMsMax`.
+ * for `mergedMs`. The buffer is deleted after they are back for `bufferRetentionMs`, or when the gap is older than
+ * `gapMsMax`.
  *
  * A slot has several gaps only if several sides of a merge had one. New messages go only to `#current`.
  */

@@ -33,8 +33,8 @@ export interface SlotEffects {
   /** The changed records by key. `undefined` deletes a record. */
   readonly changes: Map<string, Uint8Array | undefined>;
   /**
-   * Notices to send. If `delaysReconnectOf` is set, it is a client id whose next connection must wait until the notice has
-   * arrived.
+   * Notices to send. If `delaysReconnectOf` is set, it is a client id whose next connection must wait until the notice
+   * has arrived.
    */
   readonly notices: {
     readonly node: string;

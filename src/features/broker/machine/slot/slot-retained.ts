@@ -70,8 +70,8 @@ export class SlotRetained {
 
   /**
    * Replaces the message of a topic, or removes it if the payload is empty. Returns an MQTT reason code. `isDuplicate`
-   * marks a command that was resent, which changes nothing. `serialIfRefusable` is the serial (source and number) of the
-   * command if a full state store may refuse it, and otherwise `undefined`.
+   * marks a command that was resent, which changes nothing. `serialIfRefusable` is the serial (source and number) of
+   * the command if a full state store may refuse it, and otherwise `undefined`.
    */
   set(bytes: Uint8Array, isDuplicate: boolean, serialIfRefusable?: Serial): number {
     const { host, now } = this.#journal;

@@ -129,8 +129,8 @@ export class HeldValues {
   }
 
   /**
-   * Merges the values that this node has for a device. A name can be reused after its device was removed. `removalInfo`,
-   * which come from the device's record, serve to exclude the values of such an earlier device.
+   * Merges the values that this node has for a device. A name can be reused after its device was removed.
+   * `removalInfo`, which come from the device's record, serve to exclude the values of such an earlier device.
    */
   activityOf(name: string, removalInfo: DeviceMarks): Activity {
     const wallMs = this.#context.clock.wallMs();

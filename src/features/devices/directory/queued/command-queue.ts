@@ -26,8 +26,8 @@ const failureBytes = 128;
 const cancelled = failure('cancelled', 'the command was cancelled before it was sent');
 
 /**
- * The state of the loop that works through one device's queue. `unsentAttempts` counts the attempts that could not be sent, for
- * the backoff.
+ * The state of the loop that works through one device's queue. `unsentAttempts` counts the attempts that could not be
+ * sent, for the backoff.
  */
 interface Delivery {
   isRunning: boolean;

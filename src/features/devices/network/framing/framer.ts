@@ -34,7 +34,10 @@ export class Framer {
     return this.#buffered.length;
   }
 
-  /** Calls `onFrame` with each complete frame, which is valid during the call. Returns a reason if the connection must end. */
+  /**
+   * Calls `onFrame` with each complete frame, which is valid during the call. Returns a reason if the connection must
+   * end.
+   */
   push(chunk: Uint8Array, onFrame: (frame: Uint8Array) => void): string | undefined {
     const hasBuffered = this.#buffered.length > 0;
     if (hasBuffered) this.#buffered.add(chunk);

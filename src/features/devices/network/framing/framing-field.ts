@@ -62,7 +62,10 @@ const framingFields = fields({
   delimiter,
   /** A field of each frame has its length. The frame has `at + bytes + length + adds` bytes. */
   length,
-  /** Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end the connection. */
+  /**
+   * Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end
+   * the connection.
+   */
   measure: callback<NonNullable<Framing['measure']>>(),
   /** Each frame begins with these bytes. Others between frames, such as the heartbeat of a modem, are skipped. */
   start: delimiter,

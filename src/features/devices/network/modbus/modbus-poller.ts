@@ -51,8 +51,9 @@ interface PolledUnit {
  * Polls the Modbus units behind one connection, and runs their commands between the polls. To the gateway it is a
  * client that carries all these units.
  *
- * One loop (`#runLoop`) sends all requests, so only one is in flight. After `failedPollsMax` polls without a value, a unit is
- * reported offline and polled less often. If all units have stopped responding, the poller closes the connection.
+ * One loop (`#runLoop`) sends all requests, so only one is in flight. After `failedPollsMax` polls without a value, a
+ * unit is reported offline and polled less often. If all units have stopped responding, the poller closes the
+ * connection.
  */
 export class ModbusPoller implements DeviceClient {
   readonly clientId: string;

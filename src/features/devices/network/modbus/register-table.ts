@@ -11,7 +11,9 @@ import { type ModbusArea, type Register, wordCounts } from './register-values.js
 const countMax = 125;
 const registerAddress = count({ min: 0, max: 65_535 });
 
-/** Where a property is in a Modbus device. It has one of the first four fields, with the address as it is sent: from 0. */
+/**
+ * Where a property is in a Modbus device. It has one of the first four fields, with the address as it is sent: from 0.
+ */
 export const registerFields = fields({
   /** The address of a holding register. */
   holding: registerAddress,
@@ -31,7 +33,10 @@ export const registerFields = fields({
   scale: number({ min: -1e15, max: 1e15 }),
   /** An offset that is added after scaling. @defaultValue 0 */
   offset: number({ min: -1e15, max: 1e15 }),
-  /** Raw values that mean "not available", such as `0x8000` or `-1`. They are read as `null`. Write one above 2^53 as a string. */
+  /**
+   * Raw values that mean "not available", such as `0x8000` or `-1`. They are read as `null`. Write one above 2^53 as a
+   * string.
+   */
   notAvailable: list(either([number(), text()]), { single: true }),
   /** Selects a single bit of one register, as a boolean. */
   bit: count({ min: 0, max: 15 }),

@@ -45,8 +45,8 @@ export function hasBits(area: ModbusArea): boolean {
 }
 
 /**
- * Decodes the value of a register from data that begins at the address `startAddress`. NaN and the `notAvailable` values
- * become `null`.
+ * Decodes the value of a register from data that begins at the address `startAddress`. NaN and the `notAvailable`
+ * values become `null`.
  */
 export function readValue(
   register: Register,

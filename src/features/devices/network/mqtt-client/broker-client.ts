@@ -66,8 +66,8 @@ export class BrokerClient implements DeviceClient {
   #handlers: DeviceClientHandlers | undefined;
   #retainedReader: RetainedReader | undefined;
   /**
-   * The number of retained messages received with QoS 1. When it reaches `smallestBrokerQueue`, the broker's queue may have
-   * overflowed, so a `RetainedReader` fetches all retained messages again on a second connection.
+   * The number of retained messages received with QoS 1. When it reaches `smallestBrokerQueue`, the broker's queue may
+   * have overflowed, so a `RetainedReader` fetches all retained messages again on a second connection.
    */
   #retainedCount = 0;
   #isEnded = false;

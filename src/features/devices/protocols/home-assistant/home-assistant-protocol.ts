@@ -36,9 +36,9 @@ interface Announcement extends Discovery {
  * The protocol of devices that announce their topics through Home Assistant's MQTT discovery. Each entity becomes a
  * property, and also a command if it can be set.
  *
- * A discovery message creates bindings, which map a topic to an entity of a device. `#announcements`, `#bindingsByTopic` and
- * `#devices` index the same bindings, and change only in `#add` and `#remove`. The state is local to this instance, so
- * one node must receive all messages (`needsAllMessages`).
+ * A discovery message creates bindings, which map a topic to an entity of a device. `#announcements`,
+ * `#bindingsByTopic` and `#devices` index the same bindings, and change only in `#add` and `#remove`. The state is
+ * local to this instance, so one node must receive all messages (`needsAllMessages`).
  *
  * A state can arrive before its announcement. The last payload of each topic is therefore cached, and decoded when the
  * entity is announced. If a client that has announced nothing sends on an unknown topic, the protocol requests the

@@ -36,7 +36,10 @@ export const metricFields = {
   template: 18,
 } as const;
 
-/** Data types. 1 to 4 are signed integers of 8 to 64 bits, 5 to 8 unsigned ones. From 22 on they are arrays of the types from 1 on. */
+/**
+ * Data types. 1 to 4 are signed integers of 8 to 64 bits, 5 to 8 unsigned ones. From 22 on they are arrays of the types
+ * from 1 on.
+ */
 export const dataTypes = {
   uint32: 7,
   float: 9,

@@ -8,9 +8,15 @@ export type SimulatedFailure = 'update' | 'write' | 'command';
 
 /** Custom behavior of one simulated device. */
 export interface DeviceBehavior {
-  /** Called before each report, with the time since the last call. The result replaces the values with these names. If it throws, all devices stop. */
+  /**
+   * Called before each report, with the time since the last call. The result replaces the values with these names. If
+   * it throws, all devices stop.
+   */
   measure?(elapsedMs: number): Readonly<Record<string, unknown>>;
-  /** Gets each command except `read`, `write` and `firmware`. It returns the output, or throws to refuse. The device then reports. */
+  /**
+   * Gets each command except `read`, `write` and `firmware`. It returns the output, or throws to refuse. The device
+   * then reports.
+   */
   command?(name: string, input: unknown): unknown;
 }
 

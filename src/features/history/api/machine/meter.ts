@@ -15,8 +15,8 @@ const noiseFractionMax = 0.1;
 /** A jump of more than this many times the meter's previous increase is implausible as consumption. */
 const jumpFactorMax = 10;
 /**
- * A higher `jumpFactorMax`, so that fewer jumps count as implausible. It is used if other readings suggest that the jump is
- * real, or if the typical increase is only a guess.
+ * A higher `jumpFactorMax`, so that fewer jumps count as implausible. It is used if other readings suggest that the
+ * jump is real, or if the typical increase is only a guess.
  */
 const strictJumpFactorMax = 1000;
 /**

@@ -110,8 +110,8 @@ export interface Manifest {
   /** The latest recording time among the records before `inboxNext`. */
   readonly recordedMs: number;
   /**
-   * The last timestamps that `TimestampAssigner` has assigned to reports without their own. A new leader continues from them,
-   * because a burst of such reports may go on after `inboxNext`.
+   * The last timestamps that `TimestampAssigner` has assigned to reports without their own. A new leader continues from
+   * them, because a burst of such reports may go on after `inboxNext`.
    */
   readonly lastTimes?: LastTimes;
   /** Number of the last flush. */

@@ -95,7 +95,8 @@ export class SqlTables {
     const visibleRevision = await this.#readVisibleRevision(query);
     const { revision, rows } = await this.#selectWithRevision(query, `keys WHERE ${within}`, paths);
     const entries = new Map(rows.map(rowToEntry).map((entry) => [entry.path, entry]));
-    // The result may miss commits after `visibleRevision` (see `#readVisibleRevision`), so apply those from the table `changes`.
+    // The result may miss commits after `visibleRevision` (see `#readVisibleRevision`), so apply those from the table
+    // `changes`.
     if (revision > visibleRevision) {
       const recentChanges = await this.#selectWithRevision(query, `changes WHERE ${within} AND ${revisionRange}`, [
         ...paths,

@@ -69,7 +69,10 @@ export class ZnodeStore {
     return this.#mirror;
   }
 
-  /** Writes a plan that was made after `refresh`. Returns false if another node wrote first, or if one of the sessions has ended. */
+  /**
+   * Writes a plan that was made after `refresh`. Returns false if another node wrote first, or if one of the sessions
+   * has ended.
+   */
   async write(mirror: ZnodeMirror, plan: CommitPlan, sessions: readonly string[]): Promise<boolean> {
     const root = this.#root;
     const transactions = mirror.transactions + 1;

@@ -166,8 +166,8 @@ export class RaftMachine {
   }
 
   /**
-   * Runs the timers. With `isHeartbeat`, a leader sends its heartbeat now; a driver that passes it every `heartbeatMs` need
-   * not wake a leader at `wakeAt`.
+   * Runs the timers. With `isHeartbeat`, a leader sends its heartbeat now; a driver that passes it every `heartbeatMs`
+   * need not wake a leader at `wakeAt`.
    */
   tick(now: MonotonicMs, isHeartbeat = false): void {
     const { heartbeatMs, electionMs } = this.#deps.rules;
@@ -242,8 +242,8 @@ export class RaftMachine {
   }
 
   /**
-   * Adopts a snapshot of this voter's own state, and drops the synced entries that it covers. The last `retainedEntries`
-   * are retained for followers that are slightly behind.
+   * Adopts a snapshot of this voter's own state, and drops the synced entries that it covers. The last
+   * `retainedEntries` are retained for followers that are slightly behind.
    */
   compact(snapshot: RaftSnapshot, retainedEntries: number): void {
     invariant(snapshot.index <= this.commit, 'only committed entries in a snapshot');

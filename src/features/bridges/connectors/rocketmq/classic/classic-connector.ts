@@ -47,7 +47,10 @@ export const classicConnector: BridgeEnd = {
   },
 };
 
-/** Opens one link. `seenBrokersOf` returns the names of the brokers that were seen for a topic, including on earlier links. */
+/**
+ * Opens one link. `seenBrokersOf` returns the names of the brokers that were seen for a topic, including on earlier
+ * links.
+ */
 async function connect(
   server: BridgeServer,
   context: BridgeContext,
