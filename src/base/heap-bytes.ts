@@ -54,7 +54,7 @@ export function toObjectBytes(value: unknown): number {
  */
 export function estimateMutableBytes(value: unknown, bytesMax: number, includesByteArrays: boolean): number {
   if (typeof value !== 'object' || value === null) return estimateBytes(value, 0, includesByteArrays);
-  const sum: BoundedEstimate = { bytes: 0, bytesMax: bytesMax, includesByteArrays, ancestors: [] };
+  const sum: BoundedEstimate = { bytes: 0, bytesMax, includesByteArrays, ancestors: [] };
   try {
     addValueBytes(value, 0, sum);
   } catch {

@@ -75,7 +75,7 @@ async function* runChecks(config: NodeConfig, terminal: Terminal): AsyncGenerato
     if (address !== undefined) yield await checkPort(deps, 'TCP', address, runningNodeName);
   }
   yield* await checkAdvertisedAddress(deps, config.node);
-  yield* checkCluster(deps, { seeds, key, unusedOwnAddresses: unusedOwnAddresses }, terminal);
+  yield* checkCluster(deps, { seeds, key, unusedOwnAddresses }, terminal);
 }
 
 /**

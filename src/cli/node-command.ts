@@ -51,7 +51,7 @@ export async function runNode(baseConfig: NodeConfig, baseTerminal: Terminal, js
   const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
   const resources = { ...options.resources, steps, functions, protocol };
-  const run = { config, terminal, extensions, printStatus: printStatus };
+  const run = { config, terminal, extensions, printStatus };
   if (!isSupervised()) return runUntilStopped(createNode({ ...options, resources }), run);
   const { runSupervised } = await import('../node/processes/supervised-process.js');
   return runSupervised({ ...options, resources }, (node, progress) => runUntilStopped(node, run, progress));

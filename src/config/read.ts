@@ -30,7 +30,7 @@ import { findSimilarName, findSpelling, simplify, toCamelCase } from './similar-
 export function read<F extends Field>(field: F, value: unknown, options?: ReadOptions): Resolved<F>;
 export function read(field: Field, value: unknown, options: ReadOptions = {}): unknown {
   const errors: FieldError[] = [];
-  const result = readValue(field, { value, asWritten: options.asWritten, path: [], options, errors: errors });
+  const result = readValue(field, { value, asWritten: options.asWritten, path: [], options, errors });
   if (errors.length === 0) return result;
   const lines = errors.slice(0, linesMax).map(({ message }) => message);
   const atLeast = errors.length > errorsMax ? 'at least ' : '';
@@ -321,7 +321,7 @@ function readEither(field: Field, choices: readonly Field[], context: ReadContex
   let closest: readonly FieldError[] | undefined;
   for (const choice of choices) {
     const errors: FieldError[] = [];
-    const value = readValue(choice, { ...context, errors: errors });
+    const value = readValue(choice, { ...context, errors });
     if (errors.length === 0) return value;
     // A type error at this very path means that the value was not meant for this choice.
     if (!errors.some(({ about, path }) => about === 'type' && path.length === context.path.length)) closest ??= errors;

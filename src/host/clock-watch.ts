@@ -151,13 +151,13 @@ export class ClockWatch {
     if (this.#parts.isTimeFake?.() === true) return;
     const { wallMs, believedMs, nextMs, servedMs } = this.#check.savedState;
     const uncertaintyMs = wallMs - believedMs;
-    const stored = this.#stored ?? { wallMs: -Infinity, uncertaintyMs: uncertaintyMs };
+    const stored = this.#stored ?? { wallMs: -Infinity, uncertaintyMs };
     // `probationMs` is one hour.
     const isRecent = Math.abs(wallMs - stored.wallMs) < (uncertaintyMs === 0 ? probationMs : pollIntervalMs);
     if (isRecent && Math.abs(uncertaintyMs - stored.uncertaintyMs) < retryMs && !isShutdown) return;
     try {
       this.#host.storage?.state.table(clockTable).put('times', timesToBytes([wallMs, believedMs, nextMs, servedMs]));
-      this.#stored = { wallMs, uncertaintyMs: uncertaintyMs };
+      this.#stored = { wallMs, uncertaintyMs };
     } catch (error) {
       // The storage reports its own errors. An older stored time only makes the next start more cautious.
       this.#parts.logger.debug('the time was not stored', { error });

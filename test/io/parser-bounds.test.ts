@@ -144,7 +144,7 @@ describe(`the network-facing parsers (seed ${runs.seed})`, function suite() {
     const context = {
       clock,
       settings: { messageBytesMax: 1000 },
-      report: () => undefined,
+      reportRefusal: () => undefined,
       reportDrop: () => undefined,
     } as unknown as ComponentContext;
     const property = fc.property(

@@ -94,7 +94,7 @@ function mergeWarnings(statuses: readonly NodeStatus[]): readonly { nodes: strin
   for (const { node, concerns = [], notices = [] } of statuses) {
     for (const warning of [...concerns, ...Array.from(notices, (one) => ({ ...one, kind: 'notice' as const }))]) {
       const key = [warning.kind, warning.subject, warning.message, warning.remedy].join('\n');
-      merged.set(key, { nodes: [...(merged.get(key)?.nodes ?? []), node], warning: warning });
+      merged.set(key, { nodes: [...(merged.get(key)?.nodes ?? []), node], warning });
     }
   }
   return [...merged.values()];

@@ -104,7 +104,7 @@ export class ConfSection {
 export async function readConfLines(source: SourceFile, files: SourceFiles): Promise<readonly ConfLine[]> {
   const directory = dirname(source.path);
   const toLines = ({ path: file, text }: SourceFile): ConfLine[] =>
-    Array.from(readLines(text), ([number, content]) => new ConfLine(content, { file, number, directory: directory }));
+    Array.from(readLines(text), ([number, content]) => new ConfLine(content, { file, number, directory }));
   const lines: ConfLine[] = [];
   for (const line of toLines(source)) {
     if (line.option !== 'include_dir') {

@@ -44,7 +44,7 @@ export class RetainedClient {
   constructor(connection: Connection, deps: RetainedClientDeps) {
     const { clock, name, login, signal } = deps;
     this.#deps = deps;
-    const limits = { login, responseTimeoutMs: responseTimeoutMs, inFlightMax: 16, packetBytesMax: 64 * 1024 * 1024 };
+    const limits = { login, responseTimeoutMs, inFlightMax: 16, packetBytesMax: 64 * 1024 * 1024 };
     this.#client = new ClientConnection<string>(clock, connection, limits, {
       connected: ({ properties }) => {
         this.mayRetain = properties.retainAvailable !== 0 && properties.qosMax !== 0;

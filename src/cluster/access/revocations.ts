@@ -154,7 +154,7 @@ export class Revocations {
       count: this.#count,
       revocation,
       lastExternalCount,
-      lastUnconditional: lastUnconditional,
+      lastUnconditional,
     });
     const handles = this.#onceListeners.get(name) ?? [];
     this.#onceListeners.delete(name);

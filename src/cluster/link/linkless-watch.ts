@@ -111,7 +111,7 @@ export class LinklessWatch {
     const stopIgnoring = this.#deps.membership.ignore?.(members, (member) => this.#isIgnored(member));
     if (stopIgnoring === undefined) return;
     const initialState = { isSilent: false, firstGossipAt: undefined, dial: undefined, isReported: false };
-    this.#outage = { stopIgnoring: stopIgnoring, checkCount: 0, ...initialState };
+    this.#outage = { stopIgnoring, checkCount: 0, ...initialState };
   }
 
   /**

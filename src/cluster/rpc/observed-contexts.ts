@@ -63,7 +63,7 @@ export class ObservedContexts {
     const enterEmptyContext: EnterContext = (work) =>
       emptyAsyncContext.runInAsyncScope(captureContext).runInAsyncScope(work);
     const contexts: PipelineContexts = {
-      enterEmptyContext: enterEmptyContext,
+      enterEmptyContext,
       createCheck: () => this.#createCheck(emptyContext),
     };
     const recordedEvents = new Observable<Event>((subscriber) =>

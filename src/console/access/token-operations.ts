@@ -23,7 +23,7 @@ export const tokenOperations = [
         'what it is for',
         text({ pattern: /^[\w .@-]{1,100}$/, expected: 'up to 100 letters, digits and ._@-' }),
       ),
-      lifetimeMs: optional('time until it expires, up to 366d', duration({ defaultValue: '30d', max: 366 * dayMs })),
+      lifeMs: optional('time until it expires, up to 366d', duration({ defaultValue: '30d', max: 366 * dayMs })),
       rights: optional('as in a role; all permissions of its creator by default', tokenPermissions),
       password: optional(
         'your password; without it, a token makes one that ends with it, and a page makes none',
@@ -34,8 +34,13 @@ export const tokenOperations = [
     right: 'every-login',
     tenants: 'by-view',
     audit: ['label'],
-    handleHttp: async ({ password, ...requested }, { tokens, caller, confirmPassword }: ConsoleOperationRequest) => {
-      const created = await tokens.create(caller, requested, await confirmPassword(password));
+    handleHttp: async (input, { tokens, caller, confirmPassword }: ConsoleOperationRequest) => {
+      const { password, lifeMs, ...requested } = input;
+      const created = await tokens.create(
+        caller,
+        { ...requested, lifetimeMs: lifeMs },
+        await confirmPassword(password),
+      );
       const missingRights = listMissingPermissions(caller, created.rights);
       return { ...created, ...(missingRights.length > 0 && { missingRights }) };
     },

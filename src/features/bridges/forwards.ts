@@ -141,7 +141,7 @@ export class Forwards {
     // that is unknown because the mark has no fingerprints. In the second case, skip a condition that reads the current
     // time, because it could now reject the record only for having waited.
     const needsWhereCheck = isWhereNew || (mark.routeFingerprints === undefined && !forward.isWhereTimeDependent);
-    const mapping = { record, match, id, origin, needsWhereCheck: needsWhereCheck };
+    const mapping = { record, match, id, origin, needsWhereCheck };
     if (isLongToMap(forward, record.value)) return mapInSlices(mapping);
     const message = beginMessage(mapping, decodeValue(forward, record.value));
     if (forward.value !== undefined) message.value = forward.value(message.event);
@@ -359,7 +359,7 @@ function addressOf(match: Match, event: BusEvent, origin: string): Address {
   for (const [name, read] of forward.headers) headers[name] = read(event);
   headers[viaHeader] = [...readHops(eventHeaders), loopMark(origin, topic)].join(',');
   match.address = {
-    eventHeaders: eventHeaders,
+    eventHeaders,
     topic,
     key: isCacheValid ? address.key : keyOf(forward, event),
     headers,

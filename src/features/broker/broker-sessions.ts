@@ -120,7 +120,7 @@ export class BrokerSessions {
       expiryMs,
       will: request.will && toWillRecord(request.will, clientId),
     };
-    const connection: Connection = { openCommand: openCommand, client, entryOrNotices: [], isAbandoned: false };
+    const connection: Connection = { openCommand, client, entryOrNotices: [], isAbandoned: false };
     this.#sendOpen(connection, request, onOpened);
     return () => {
       connection.isAbandoned = true;

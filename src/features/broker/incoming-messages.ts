@@ -448,7 +448,7 @@ export class IncomingMessages {
       return;
     }
     const acks = [ack];
-    this.#awaited = { outcome, acks: acks };
+    this.#awaited = { outcome, acks };
     void outcome.then((code) => this.#onOutcome(acks, code));
   }
 

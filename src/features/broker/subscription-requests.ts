@@ -154,7 +154,7 @@ export class SubscriptionRequests {
       if (isNew && entry.isStored) uncountedFilters += 1;
       const wait = entry.subscribe(subscription);
       if (wait !== undefined) waits.push(wait);
-      added.push({ subscription, requested: requested, isNew });
+      added.push({ subscription, requested, isNew });
       granted.push(subscription.qos);
       device?.onSubscribe(subscription.text, subscription.qos);
     }

@@ -177,7 +177,7 @@ export class Follower {
     // other side of a partition, so fetch it again before the generation is refused for good.
     const { next } = await source.find();
     if (position <= next) throw new ClusterError('conflict', `${source.text} has changed meanwhile`);
-    this.#aheadOfSource = { generation: generation, error: createAheadOfSourceError(source.text, next, position) };
+    this.#aheadOfSource = { generation, error: createAheadOfSourceError(source.text, next, position) };
     throw this.#aheadOfSource.error;
   }
 

@@ -62,7 +62,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
     },
     start: async (document) => {
       const documentExists = (): boolean => exists(`history/${document.name}`);
-      return (await load()).run(documentToDefinition(document), { documentExists: documentExists });
+      return (await load()).run(documentToDefinition(document), { documentExists });
     },
   };
   return { history };

@@ -97,7 +97,7 @@ export class FirmwareStatusCache {
         // The strings may be slices of a large message, and in V8 a slice keeps the whole original in memory. Clone
         // them before caching.
         this.#record(device, structuredClone(withoutUndefined({ version: status.version, progress })));
-        listeners.tell({ device, name, data, status: status });
+        listeners.tell({ device, name, data, status });
       }),
     );
     const onReport = (event: BusEvent): void => {

@@ -464,7 +464,7 @@ export class RunningRule {
       joins,
       tenancy.kind === 'operator' ? tenancy.queue.use(next) : undefined,
     );
-    this.#version = { rule: next, evaluate: evaluate, runActions, joins, removed: new RemovedDevices(next) };
+    this.#version = { rule: next, evaluate, runActions, joins, removed: new RemovedDevices(next) };
     this.#stateless.switchTo(this.#version);
     this.#switchAttributes(old.rule, next);
     monitor.forgetFailures();

@@ -36,7 +36,7 @@ export interface PlainCommand<Usage = string, Flags extends Shape = Shape, Input
   readonly summary?: string;
   /** @defaultValue the inputs of the operation that have a flag; the arguments are then inputs too */
   readonly flags?: Group<Flags>;
-  /** Builds the input of the method. @defaultValue `send` of the operation */
+  /** Builds the input of the method. @defaultValue `toMethodInput` of the operation */
   send?(input: Input, runtime: GuestCommandRuntime): InputOf<W> | Promise<InputOf<W>>;
   /** Formats the result, or each of its rows or items, for a person. `--json` prints the value itself. */
   lines?(value: RowOf<OutputOf<W>>): Lines;
@@ -150,7 +150,7 @@ interface Declaration<Http, S extends Shape, W, Result, Cli> extends OperationIn
 
 /**
  * Makes a declaration fail to compile if the default handler cannot serve it. Without a `wire` it needs `handleHttp`.
- * It needs `send` or `handleHttp` if the method's input differs from that of the endpoint.
+ * It needs `toMethodInput` or `handleHttp` if the method's input differs from that of the endpoint.
  */
 type RequiredHandlers<S extends Shape, W, Http> = W extends Wire
   ? ResolvedShape<S> extends WireInput<W>
@@ -192,7 +192,7 @@ export function defineOperation<
     Result,
     PlainCommand<Usage, Flags, ArgumentsOf<Usage> & ResolvedShape<Flags>, W>
   > &
-    // A command with flags of its own needs its own `send`.
+    // A command with flags of its own needs its own `toMethodInput`.
     NoInfer<RequiredHandlers<S, W, Http> & (S extends Flags ? unknown : { readonly cli: { readonly send: unknown } })>,
 ): TypedOperation<Http, GivenShape<S>, Result, W>;
 export function defineOperation(

@@ -168,7 +168,7 @@ class Search {
     if (this.#partsLeft < 0 || depth >= dataDepthMax) return false;
     const entry = this.#found === undefined ? findEntry(value) : undefined;
     if (entry !== undefined) {
-      this.#found = { value, entry: entry, depth };
+      this.#found = { value, entry, depth };
       return true;
     }
     return typeof value === 'object' && value !== null ? this.#visitInside(value, depth) : isData(value, depth);

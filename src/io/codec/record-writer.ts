@@ -29,7 +29,7 @@ export class RecordWriter {
   /** Adds the next record of the lane. `__proto__` MUST NOT be among its keys. */
   define(keys: readonly string[]): void {
     const predictions = keys.map((): Prediction => ({ record: undefined, isMixed: false }));
-    this.#records.push({ token: firstRecordToken + this.#records.length, keys, predictions: predictions });
+    this.#records.push({ token: firstRecordToken + this.#records.length, keys, predictions });
   }
 
   /**

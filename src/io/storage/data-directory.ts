@@ -159,7 +159,7 @@ async function openState(
       isKnown: (gap) => state.hasLost(gap),
       restoreDirectory,
     });
-    return { state, lengthMark: lengthMark, scrubber: scrubber };
+    return { state, lengthMark, scrubber };
   } catch (error) {
     await logs.close();
     throw error;

@@ -87,7 +87,7 @@ export async function openLog(location: LogLocation, policy: CorruptionPolicy): 
   // were deleted externally. Only the policy `skip` uses the start marker; `Infinity` turns the check off.
   const expectedFirst = policy === 'skip' ? Math.max(startMarker.first ?? Infinity, recovered.first) : Infinity;
   const lostFrom = expectedFirst < oldest ? expectedFirst : undefined;
-  return { ...recovered, startMarker: startMarker, lostFrom, first: lostFrom ?? Math.max(recovered.first, oldest) };
+  return { ...recovered, startMarker, lostFrom, first: lostFrom ?? Math.max(recovered.first, oldest) };
 }
 
 /** The recovered state before the start marker is applied. `first` comes from the closing mark, or is 1. */
@@ -150,7 +150,7 @@ async function findIdAndGeneration(
     const head = await files.readHeader(segment);
     if (head.kind === 'good') return { id: head.header.id, first, generation: generation };
   }
-  return { id: undefined, first, generation: generation };
+  return { id: undefined, first, generation };
 }
 
 /** Prepares appending to an existing segment. Returns `undefined` if its header is unreadable. */

@@ -204,7 +204,7 @@ function followAccount(access: Access, account: string): () => Principal {
     if (cached?.accountPrincipal === accountPrincipal) return cached.effectivePrincipal;
     const { name, revoked } = accountPrincipal;
     cached = {
-      accountPrincipal: accountPrincipal,
+      accountPrincipal,
       effectivePrincipal: mayUseConsole(access, account)
         ? accountPrincipal
         : new Principal({ name, grants: {}, revoked }),

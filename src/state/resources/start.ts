@@ -88,7 +88,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     registry,
     mirror,
     digest,
-    createUniqueId: createUniqueId,
+    createUniqueId,
     findFields,
     // A grace period delays the deletion of data after a commit, so that the commit can be undone. It needs disk space,
     // and support on every node.

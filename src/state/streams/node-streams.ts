@@ -670,7 +670,7 @@ export class NodeStreams implements Streams {
     const mustWait = defaultReplicas !== undefined || requested.strict === true || requested.partition !== undefined;
     if (possibleHolder !== undefined && mustWait) throw createNotServedError(name, possibleHolder);
     if (requested.partitions !== undefined) return this.partitions.createFirst(name, requested, requested.partitions);
-    const definition = resolveReplication(requested, { defaultReplicas: defaultReplicas });
+    const definition = resolveReplication(requested, { defaultReplicas });
     const leader = this.#chooseLeader(name, definition);
     if (leader === undefined) {
       throw new ClusterError(

@@ -22,7 +22,7 @@ export interface OriginPosition {
  * Key of the *checkpoint* in the table of positions. It is not a valid origin id. The checkpoint says that every origin
  * with a record before a certain local sequence has a row in the table, so a search for other origins can start there.
  *
- * It is stored in the format of an `OriginPosition`, with that sequence in `seenAt`. Its `next` is not a sequence, but
+ * It is stored in the format of an `OriginPosition`, with that sequence in `localSequence`. Its `next` is not a sequence, but
  * holds `#checkpointMark`.
  */
 const checkpointKey = '$listed';

@@ -156,7 +156,7 @@ async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<Repl
   const running = await host.use(placement);
   const scheduler = new ReplicatedScheduler({
     self,
-    instanceId: instanceId,
+    instanceId,
     clock,
     logger,
     codec,

@@ -89,7 +89,7 @@ export async function exploreFaults(
   const run = async (plan: Plan, faultKindsToDraw: readonly FaultKind[]): Promise<RunResult> => {
     const result = await new ProgramRun(plan, {
       ...settings,
-      faultKindsToDraw: faultKindsToDraw,
+      faultKindsToDraw,
       recordsStory: replay !== undefined,
     }).run();
     if (result.failure !== undefined) throw await explain(result, result.failure, settings, replay !== undefined);

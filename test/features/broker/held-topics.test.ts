@@ -23,8 +23,8 @@ describe('the topics that another broker holds back', () => {
       peers: { self: 'a', others: new Map([['b', undefined]]), request: ask },
       users: { usage },
       limits: { queueMax: 1000 },
-      isCrowded: () => false,
-      isStrict: () => false,
+      isMissingBufferFull: () => false,
+      isReplicated: () => false,
       slots: () => [{ clients: { all } }],
     } as unknown as HeldTopicsDeps;
     const [own, other] = [new HeldTopics(deps), new HeldTopics(deps)];
@@ -49,7 +49,7 @@ describe('the topics that another broker holds back', () => {
     const held = new HeldTopics({
       clock: { now: () => 0 },
       users: { usage: { findQueueState: () => state } },
-      isCrowded: () => false,
+      isMissingBufferFull: () => false,
       slots: () => [],
     } as unknown as HeldTopicsDeps);
     held.update();
@@ -73,8 +73,8 @@ describe('the topics that another broker holds back', () => {
       peers: { self: 'a', others: new Map(), request: (node: string, hold: HeldRequest) => held.receive(hold, node) },
       users: { usage },
       limits: { queueMax: 1000 },
-      isCrowded: () => false,
-      isStrict: () => true,
+      isMissingBufferFull: () => false,
+      isReplicated: () => true,
       slots: () => [{ clients: { all: new Map(clients) } }],
     } as unknown as HeldTopicsDeps);
     held.update();

@@ -39,7 +39,7 @@ describe('a slot with many filters that loses its lease while it is loaded', () 
       clock,
       host,
       limits: { slots: 1 },
-      keeping: { copies: 1 },
+      replication: { copies: 1 },
       placement: {
         join: (given: PlacementRole) => {
           joined.push(given);
@@ -76,7 +76,7 @@ describe('many slots that arrive together', () => {
       clock,
       host,
       limits: { slots: 16 },
-      keeping: { copies: 1 },
+      replication: { copies: 1 },
       placement: { join: (given: PlacementRole) => joined.push(given) && role },
       missing: { findAbsence: () => undefined },
       notices: { sendToAll: async () => undefined },
@@ -105,7 +105,7 @@ describe('a slot in which a large session ends', () => {
         clock,
         host: createSlot().journal.host,
         limits: { slots: 1 },
-        keeping: { copies: 1 },
+        replication: { copies: 1 },
         placement: {
           join: (given: PlacementRole) => {
             joined.push(given);
@@ -151,7 +151,7 @@ describe('a slot whose changes need several writes', () => {
       clock,
       host: createSlot().journal.host,
       limits: { slots: 1 },
-      keeping: { copies: 1 },
+      replication: { copies: 1 },
       placement: { join: (given: PlacementRole) => joined.push(given) && role },
       missing: { findAbsence: () => undefined },
       notices: { send: (node: string) => receivers.push(node), sendToAll: async () => undefined },

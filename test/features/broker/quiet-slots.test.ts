@@ -21,9 +21,9 @@ async function start() {
     revoked,
     host: createSlot().journal.host,
     limits: { slots: indexes.length },
-    keeping: { copies: 1 },
+    replication: { copies: 1 },
     placement: { join: (given: PlacementRole) => joined.push(given) && role },
-    missing: { findAbsence: () => undefined, report: () => undefined },
+    missing: { findAbsence: () => undefined, update: () => undefined },
     notices: { sendToAll: async () => undefined },
   } as unknown as OwnedSlotsDeps);
   for (const index of indexes) joined[0]?.loaded?.(index);

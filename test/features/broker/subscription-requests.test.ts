@@ -32,7 +32,7 @@ describe('a long UNSUBSCRIBE', () => {
     const requests = new SubscriptionRequests({
       context: { clock },
       session: { subscriptions: { has } },
-      entry: { unsubscribe: (text: string) => void known.delete(text) },
+      sessionEntry: { unsubscribe: (text: string) => void known.delete(text) },
       terms: { level: 5 },
       client: { send: (bytes: Uint8Array) => sent.push(bytes), isOpen: () => true, proceed: () => undefined },
     } as unknown as ConstructorParameters<typeof SubscriptionRequests>[0]);

@@ -23,7 +23,7 @@ async function findPauses(lifeMsOf: (connection: number) => number): Promise<rea
   const parts: unknown = {
     dial: async () => ({ hub: 'hub', plan, close: nothing }),
     streams: { offered: async () => [], undecided: () => [], listen: () => nothing, markDecided: nothing },
-    memory: { load: () => [], save: nothing },
+    storedPlan: { load: () => [], save: nothing },
     clock,
     random: new SeededRandom(1),
     metrics: noMetrics,

@@ -93,7 +93,7 @@ function TokenDialog(props: { onMade: (created: { id: string; token: string }) =
     // `life` is the selected choice, such as `30 days`.
     const lifeMs = Number.parseInt(life ?? '', 10) * 86_400_000;
     const restriction = isLimited && { rights: isRecord(permissions) ? permissions : {} };
-    props.onMade(await post('tokens/create', { label, lifetimeMs: lifeMs, password, ...restriction }));
+    props.onMade(await post('tokens/create', { label, lifeMs, password, ...restriction }));
   };
   return (
     <Dialog

@@ -66,7 +66,7 @@ export function ResourceEditor({ id, kind, stored, isDeleted, session, onApplied
       <ConcurrentChange before={textAtFirstEdit} after={clusterText} isGone={isDeleted === true} />
       <div class="form-and-text">
         <fieldset disabled={!mayChange} aria-label="Form">
-          <Form {...{ text, setText, parsed: parsed, schema }} faults={check.faults} />
+          <Form {...{ text, setText, parsed, schema }} faults={check.faults} />
         </fieldset>
         <TextPane {...{ text, schema, check }} onInput={mayChange ? setText : undefined} />
       </div>

@@ -134,7 +134,7 @@ function Upload({ files, rollouts, onClose }: UploadProps): VNode {
     await uploadFile(calls, {
       name: name.trim(),
       file,
-      expectedSha256: expectedSha256,
+      expectedSha256,
       signal: abortController.signal,
       onProgress,
     }).finally(() => onProgress(undefined));

@@ -48,7 +48,7 @@ export function HistoryDryRun({ text, session }: { text: string; session: Sessio
       input,
       AbortSignal.any([signal, AbortSignal.timeout(requestTimeoutMs)]),
     );
-    setCompleted({ run: resultToRun(result), text, deviceFilter: deviceFilter });
+    setCompleted({ run: resultToRun(result), text, deviceFilter });
   };
   const isOutdated = completed !== undefined && completed.text !== text;
   return (

@@ -100,7 +100,7 @@ export class Receiver {
     this.#recordContact(now, out);
     // An unknown sender can certainly read the version that it uses itself.
     if (findSender(table, head) < 0) outbox.setUnknownPeerVersion(head.version);
-    this.#dispatchMessages(now, { address: from, head, responseBytesMax: responseBytesMax }, out);
+    this.#dispatchMessages(now, { address: from, head, responseBytesMax }, out);
   }
 
   #dispatchMessages(now: MonotonicMs, origin: Omit<Sender, 'slot'>, out: SwimEffects): void {

@@ -80,7 +80,7 @@ export const jetstreamConnector: BridgeEnd = {
     }
     const libraries = await loadPeer('nats', 'this bridge');
     const open = (server: BridgeServer, context: BridgeContext): Promise<Session> =>
-      openSession({ ...libraries, name: plan.name, options: options }, server, context);
+      openSession({ ...libraries, name: plan.name, options }, server, context);
     return {
       async connect(server, context) {
         const session = await open(server, context);
@@ -297,7 +297,7 @@ async function findConsumer(
     if (readField(error, 'code') !== jetstream.JetStreamApiCodes.ConsumerNotFound) throw error;
     return undefined;
   });
-  return { manager, stream, existingConsumer: existingConsumer };
+  return { manager, stream, existingConsumer };
 }
 
 async function consume(

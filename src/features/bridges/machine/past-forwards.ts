@@ -60,7 +60,7 @@ export function readPastForwards(
 }
 
 /**
- * Returns the comma-separated fingerprints of the forwards that match a topic (`RouteMark.among`). For a message that
+ * Returns the comma-separated fingerprints of the forwards that match a topic (`RouteMark.routeFingerprints`). For a message that
  * was sent to the bridge directly (`isSent`) and matches none, returns the index of its forward, a colon, and all
  * fingerprints.
  */
@@ -83,7 +83,7 @@ export function findFallbackIndex(forwards: readonly ForwardOutline[]): number {
   );
 }
 
-/** Joins the fingerprints of routes in the format of `RouteMark.among`. */
+/** Joins the fingerprints of routes in the format of `RouteMark.routeFingerprints`. */
 export function joinFingerprints(routes: readonly { readonly traits: string }[]): string {
   return routes.map(({ traits }) => traits).join();
 }

@@ -109,7 +109,7 @@ export class AuthorizerPermissions {
     if (isCached) return undefined;
     return authorizer.authorize(client, { action: 'publish', topic, qos, retain }).then((decision) => {
       if (decision === undefined) return false;
-      this.#prepared = { topic, decision: decision };
+      this.#prepared = { topic, decision };
       cache.set(key, { ruling: decision, until: after(clock.now(), authorizer.cacheMs) });
       this.#keyBytes = Math.max(this.#keyBytes, findEntryCost(key));
       this.#recount();
@@ -137,7 +137,7 @@ export class AuthorizerPermissions {
           qos,
           retain: false,
         });
-        if (decision !== undefined) filters.set(keyOf({ filter, group }), { filter, decision: decision });
+        if (decision !== undefined) filters.set(keyOf({ filter, group }), { filter, decision });
         return decision;
       });
       if ((await Promise.all(requests)).includes(undefined)) return false;

@@ -139,7 +139,7 @@ export class SlotOutbox {
       slotsLeft: slots.length,
       listedIn: undefined,
       answer: undefined,
-      onResponse: onResponse,
+      onResponse,
     };
     for (const slot of slots) {
       const queue = this.#queueOf(slot);

@@ -42,7 +42,7 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps, kinds?: r
     const devices = { authenticate: withProvisioning(deps.node, devicesOf(deps.node).authenticate, 'with-tenants') };
     const revocations = deviceRevocationsOf(deps.node);
     const permissions = new DevicePermissions(deps);
-    const tenantDeps = { revocations, access: parts.access, permissions: permissions };
+    const tenantDeps = { revocations, access: parts.access, permissions };
     return permissions.withClientIds(
       withTenantDevices(createDeviceLogin(devices, permissions), devices.authenticate, tenantDeps),
     );

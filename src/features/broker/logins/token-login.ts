@@ -109,7 +109,7 @@ async function checkTenantToken(
 ): Promise<Verdict> {
   const { tenant, account: token } = readLoginName(user);
   if (tenant === undefined) return badCredentials;
-  const deps = { access: node.parts.access, revocations: deviceRevocationsOf(node), permissions: permissions };
+  const deps = { access: node.parts.access, revocations: deviceRevocationsOf(node), permissions };
   return admitTenantDevice(deps, tenant, async () => (await loadDevices(node)).admitByToken(token, tenant));
 }
 

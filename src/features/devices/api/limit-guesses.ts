@@ -44,7 +44,7 @@ export function guardLogin<Result>(
     secret: password,
   };
   return guesses.guard<Result | ThrottledLogin>(login, check, {
-    isSecretCorrect: isSecretCorrect,
+    isSecretCorrect,
     // The result for an attempt that is throttled.
     held: (isExpired) => ({ kind: 'refused', reason: isExpired ? 'bad-credentials' : 'unavailable' }),
   });

@@ -121,7 +121,7 @@ export function readDeviceFile(bytes: Uint8Array, options: DeviceFileOptions = {
   const formats = new SettingFormats(
     exact === undefined ? { delimiter: header.delimiter } : { numericCellValues: exact },
   );
-  const table: Table = { ...header, product, columnsByProduct: columnsByProduct, formats, notes: [] };
+  const table: Table = { ...header, product, columnsByProduct, formats, notes: [] };
   return { columns, delimiter: header.delimiter, notes: table.notes, rows: readRows(text.slice(start), table) };
 }
 

@@ -148,5 +148,5 @@ async function collectResponses<NodeResponse extends { readonly slots: readonly 
     else reportRetry(context, result.reason);
   }
   const covered = new Set(responses.flatMap(({ slots }) => slots));
-  return { responses: responses, uncoveredSlots: owners.slots.filter((slot) => !covered.has(slot)) };
+  return { responses, uncoveredSlots: owners.slots.filter((slot) => !covered.has(slot)) };
 }

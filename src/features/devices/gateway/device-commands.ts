@@ -221,7 +221,7 @@ export class DeviceCommands {
         sentTo: undefined,
         resolve,
         reject,
-        cleanups: cleanups,
+        cleanups,
       };
       this.#pending.set(id, pending);
       const sessionCommands = this.#bySession.get(session);

@@ -143,7 +143,7 @@ export class DocumentField {
   #read(field: Field, value: unknown = this.value ?? null, extraOptions?: ReadOptions): unknown {
     const errors: FieldError[] = [];
     const options = { from: 'file', allowsEmpty: true, ...extraOptions } as const;
-    const result = readValue(field, { value, asWritten: this.#asWritten, path: this.#path, options, errors: errors });
+    const result = readValue(field, { value, asWritten: this.#asWritten, path: this.#path, options, errors });
     if (errors.length > 0) throw toError(errors.slice(0, 10));
     return result;
   }

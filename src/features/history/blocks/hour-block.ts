@@ -374,7 +374,7 @@ function readTimes(part: ByteReader): HourTimes {
   checkEnd(part);
   checkRising(firstsMs);
   checkRising(lastsMs);
-  return { firstsMs, lastsMs, counts, stringCounts: stringCounts };
+  return { firstsMs, lastsMs, counts, stringCounts };
 }
 
 /** Reads the value lists of a column in the order of `listFields`, and skips those that `aggregates` does not need. */

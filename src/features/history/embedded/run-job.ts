@@ -262,7 +262,7 @@ async function* walkKeys(
       if (order <= 0) cursorsWithKey.push(cursor);
     }
     if (key === undefined) return;
-    yield { key, cursorsWithKey: cursorsWithKey };
+    yield { key, cursorsWithKey };
     await pause();
     // The smallest key after this one.
     from = { day: key.day, device: `${key.device}\0` };

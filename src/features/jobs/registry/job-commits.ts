@@ -158,7 +158,7 @@ function findClaimCommit(
     assignRuns(board.queue, concurrencies, toHashKey, {
       countMax: allowedClaims,
       takeoversMax,
-      isolatedWorkers: isolatedWorkers,
+      isolatedWorkers,
     }).get(worker) ?? [];
   const runs = chooseClaims(assigned, settings, runsPerCommit);
   if (runs.length === 0) return undefined;

@@ -95,7 +95,7 @@ export class WorkerPolls {
       {
         countMax: Math.max(0, ...eligible.map((worker) => rateAllowanceOf(worker).count)),
         takeoversMax,
-        isolatedWorkers: isolatedWorkers,
+        isolatedWorkers,
       },
     );
     const claims = new Map<string | undefined, RunHead[]>();

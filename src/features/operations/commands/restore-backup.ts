@@ -173,7 +173,7 @@ async function restoreDirectories(
     // option write the state table named `takers`.
     const hasReplication = [...directories.values()].some(({ state }) => state.table('takers').size > 0);
     const [brokerSlots] = [...directories.values()].flatMap(({ state }) => readStoredSlots(state, 'mqtt') ?? []);
-    return { label, voters: registry?.voters ?? [], hasReplication: hasReplication, brokerSlots };
+    return { label, voters: registry?.voters ?? [], hasReplication, brokerSlots };
   });
 }
 

@@ -114,7 +114,7 @@ export class AttributesQueue {
     const completion = item.isAwaited ? new Pending() : undefined;
     const queued = {
       item,
-      completion: completion,
+      completion,
       untilMs: after(clock.now(), item.isAwaited ? awaitedMsMax : unawaitedMsMax),
     };
     const capacityError = this.#findCapacityError(item);

@@ -257,7 +257,7 @@ export class RuleAttributes {
     const mustWait = queue.has(device) || (queue === this.#newEvents && this.#isBudgetLow());
     if (attributes !== undefined && !mustWait) return next(this.#attach(message, attributes)) ?? undefined;
     const run = (read: DeviceAttributesSnapshot): void | Promise<void> => next(this.#attach(message, read));
-    return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, attributes: attributes, run });
+    return queue.add(device, { bytes: messageToHeapBytes(message), isAwaited, attributes, run });
   }
 
   /** True if the tenant's budget is too low to pay for joining the latest values to an event. */

@@ -60,7 +60,7 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
           node,
           served: rules,
           cancel,
-          storesReadings: storesReadings,
+          storesReadings,
           readInfo,
           withSources: (text, use) => withParsedYaml(node, { text, heap }, use),
         },

@@ -79,7 +79,7 @@ export class PastRunner {
     this.#events = new PastEvents(node, {
       ...setup,
       patterns,
-      needsAttributes: needsAttributes,
+      needsAttributes,
       addNote: note,
       cancel: this.#cancelSource,
       bytesMax: bytesMax / 2,

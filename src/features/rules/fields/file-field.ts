@@ -303,7 +303,7 @@ export class FileField implements RuleField {
         asWritten: node.source,
         path: [],
         options,
-        errors: errors,
+        errors,
         needsUnit,
       });
       if (errors.length === 0) return value;

@@ -87,7 +87,7 @@ export class KeyQueue {
   }
 
   add(forwarded: ForwardedEvent, bytes: number): void {
-    const entry = { forwarded: forwarded, hasRun: false };
+    const entry = { forwarded, hasRun: false };
     if (!this.#queue.add(entry, bytes)) return;
     const entries = this.#byKey.get(forwarded.key) ?? new BoundedQueue<Entry>(2 ** 30);
     this.#byKey.set(forwarded.key, entries);

@@ -66,5 +66,5 @@ export async function searchNode(
       searchFeature(search).catch((error: unknown) => search.markIncomplete(withoutCode(errorText(error)))),
     ),
   );
-  return { counts: [...counts.values()], doubts, items: items };
+  return { counts: [...counts.values()], doubts, items };
 }

@@ -200,7 +200,7 @@ export class ConsumerMachine {
           sequence: item.sequence,
           attempt: this.#storedAttempt(item),
           crashes,
-          remainingDelayMs: remainingDelayMs,
+          remainingDelayMs,
         });
       }
       if (needsNote || item.isStoredFirst) this.#mayHaveNotes = true;

@@ -59,7 +59,7 @@ export function notesToBytes(notes: readonly EventNote[], wallMs: number): Uint8
 }
 
 /**
- * Decodes the notes, and subtracts the time since they were stored from their retry delays (`restMs`). A clock that was
+ * Decodes the notes, and subtracts the time since they were stored from their retry delays (`remainingDelayMs`). A clock that was
  * set back does not lengthen a delay. A note is dropped unless it matches an open event, because an earlier release may
  * have changed the state without updating the notes. Unreadable notes are ignored, which only makes retries come
  * sooner.

@@ -476,11 +476,11 @@ export class StreamReplica {
         others,
         hasOlderStream,
         defersToHigherRanked,
-        awaitsRegisteredLeader: awaitsRegisteredLeader,
+        awaitsRegisteredLeader,
         isProven,
         stoppedRun,
         history,
-        prefetchedEntry: prefetchedEntry,
+        prefetchedEntry,
       });
     } catch (error) {
       // If the takeover failed on this node's disk, report the disk as failed, so that the other replicas stop waiting

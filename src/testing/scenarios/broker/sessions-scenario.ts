@@ -301,7 +301,7 @@ class SessionsRun {
       // The ordering key: messages with the same publisher, topic and QoS must arrive in order.
       const orderingKey = `${publisher.clientId} ${topic} QoS ${qos}`;
       const payload = `message ${this.#published.length} (${orderingKey})`;
-      this.#published.push({ payload, qos, orderingKey, topic, publisher: publisher });
+      this.#published.push({ payload, qos, orderingKey, topic, publisher });
       publisher.publish(topic, payload, qos, { retain: topic === 'data/retained' });
       return;
     }

@@ -176,13 +176,13 @@ class BusRun {
     const subscriptions = new RandomSubscriptions(
       { ...subscriptionRules, checker: this.#checker, random: this.#random, handled: () => this.#sim.mark(1) },
       {
-        generation: generation,
+        generation,
         bus,
         linked: () => linkedGenerations(bus.links()),
         pause: (ms) => sleep(this.#sim, ms),
       },
     );
-    this.#hosts.set(name, { generation: generation, bus, tables, subscriptions, published: 0 });
+    this.#hosts.set(name, { generation, bus, tables, subscriptions, published: 0 });
     bus.onUndelivered(({ node: peer, count }) => this.#checker.senderLost(generation, peer, count));
     await tables.start();
     await bus.start();

@@ -9,7 +9,7 @@ describe('the backup of latest values', () => {
   it('confirms none after it has stopped, because it would not store them', async () => {
     const context = { members: new Map([['b', 1]]), self: { name: 'c' } } as unknown as DirectoryContext;
     const saved = { keys: () => [] } as unknown as SavedValues;
-    const log = { takeFound: () => [], close: () => Promise.resolve() } as unknown as ValueLog;
+    const log = { takeRecovered: () => [], close: () => Promise.resolve() } as unknown as ValueLog;
     const held = new HeldValues(context, {} as Owners, saved, log);
     const round = {
       node: 'b',

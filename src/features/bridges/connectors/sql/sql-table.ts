@@ -102,7 +102,7 @@ export class SqlTable {
         // memory.
         let cell = Object.is(value, previousValues[at]) ? cells.at(-1)?.[at] : undefined;
         cell ??= isLongJson(value)
-          ? yield* toLongCell(value, types[at], { dialect, isSliceUsedUp: isSliceUsedUp })
+          ? yield* toLongCell(value, types[at], { dialect, isSliceUsedUp })
           : toCell(value, types[at], dialect);
         row.push(cell);
         if (isSliceUsedUp(weighCell(cell))) yield;

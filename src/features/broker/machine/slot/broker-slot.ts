@@ -80,7 +80,7 @@ export class BrokerSlot {
     yield* this.journal.load(records);
     yield* this.gaps.load(records, messages);
     yield* this.clients.load(records, messages);
-    yield* this.gaps.start({ messages, isSliceUsedUp: isSliceUsedUp }, absence);
+    yield* this.gaps.start({ messages, isSliceUsedUp }, absence);
     // Delayed messages are stored as retained messages under a special key prefix.
     const retained = records.of(keyPrefixes.retained);
     yield* this.retained.load(

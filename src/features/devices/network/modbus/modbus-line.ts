@@ -126,7 +126,7 @@ export class ModbusLine {
         cancel();
         cancel = whenOverdue(clock, after(clock.now(), responseTimeoutMs), () => finish(response));
       };
-      const pending: PendingRequest = { ...request, finish, onResponse: onResponse, bytes: emptyBytes, byteCount: 0 };
+      const pending: PendingRequest = { ...request, finish, onResponse, bytes: emptyBytes, byteCount: 0 };
       let cancel = whenOverdue(clock, after(clock.now(), responseTimeoutMs), () => {
         if (!this.#frames.hasIds) {
           this.#blockedUntil.set(unit, clock.now() + responseTimeoutMs);

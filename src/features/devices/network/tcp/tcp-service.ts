@@ -23,7 +23,7 @@ export function createTcpService(context: ComponentContext, accept: Accept, fram
         clients.delete(client);
         counters.connections = clients.size;
       };
-      const client = frameConnection(context, connection, { framing, unauthenticated: unauthenticated, onEnd });
+      const client = frameConnection(context, connection, { framing, unauthenticated, onEnd });
       counters.connections = clients.add(client).size;
       void client.admit(accept, connection.certificate);
     },
