@@ -1,6 +1,6 @@
 /**
- * The codes of all errors. Programs switch on the code, people read the message. `mayHaveRun` says whether the work may
- * have been carried out. The reference of errors is made from this list.
+ * The codes of all errors. Programs switch on the code, people read the message. `mayHaveRun` says whether the work may have been
+ * carried out. The reference of errors is made from this list.
  *
  * - `invalid-options`: An option is invalid. The message names it.
  * - `address-in-use`: Another program uses the port. Stop it or use another port.
@@ -8,11 +8,9 @@
  * - `name-taken`: Another live node has this name. Use another name.
  * - `join-failed`: No seed answered in time. Check the seeds.
  * - `not-started`: The node is not started. Call `await node.start()` first.
- * - `stopped`: This node has stopped, or the node serving a streaming call is shutting down. Do not use a node after
- *   `stop`; restart the streaming call.
+ * - `stopped`: This node has stopped, or the node serving a streaming call is shutting down. Do not use a node after `stop`; restart the streaming call.
  * - `invalid-topic`: The message says what is wrong with the topic or pattern.
- * - `invalid-value`: The value cannot be serialized, or a schema rejected it: see `details`. If a schema rejected an
- *   output, `ran` is true.
+ * - `invalid-value`: The value cannot be serialized, or a schema rejected it: see `details`. If a schema rejected an output, `ran` is true.
  * - `too-large`: Something exceeds a limit, which the message names. If the response was too large, `ran` is true.
  * - `group-conflict`: Subscriptions of one group have different strategies or reliability. Use the same for all.
  * - `no-responders`: No node currently serves it. Retry later.
@@ -109,18 +107,14 @@ export class ClusterError extends Error {
     if (context.ran !== undefined) this.ran = context.ran;
   }
 
-  /**
-   * Returns `cause` itself when it is a ClusterError, else a new error with `cause` as its cause. Never throws,
-   * whatever `cause` is.
-   */
+  /** Returns `cause` itself when it is a ClusterError, else a new error with `cause` as its cause. Never throws, whatever `cause` is. */
   static from(cause: unknown, code: ErrorCode): ClusterError {
     return toClusterError(cause, code);
   }
 }
 
 /**
- * This function is outside of the class because bundlers rename a class whose body names it, and Node prints that name
- * with each error.
+ * This function is outside of the class because bundlers rename a class whose body names it, and Node prints that name with each error.
  */
 function toClusterError(cause: unknown, code: ErrorCode): ClusterError {
   if (cause instanceof ClusterError) return cause;
@@ -177,9 +171,7 @@ export function errorText(thrown: unknown): string {
   }
 }
 
-/**
- * Reads a field of something that user code threw or returned: `undefined` when it has none, or when reading it throws.
- */
+/** Reads a field of something that user code threw or returned: `undefined` when it has none, or when reading it throws. */
 export function readField(value: unknown, name: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
   try {

@@ -11,7 +11,7 @@ import { emptyBytes } from '../base/bytes.js';
 import type { ConsolePort } from './access/console-port.js';
 import { findCorsOrigin, originToHeaders } from './access/cors.js';
 import { RequestBody } from './request-body.js';
-import { SendBufferAccount, type SendBufferLimit } from '../io/transport/unread-bytes.js';
+import { SlowReader, type UnreadBytes } from '../io/transport/unread-bytes.js';
 
 /** Maximum number of bytes buffered for a slow viewer. */
 const waitingBytesMax = 1024 * 1024;
@@ -45,17 +45,17 @@ const securityHeaders: Readonly<Record<string, string>> = {
  * request listener. It converts each request for `ConsoleApp`, and writes the response.
  *
  * A *live response* is a stream of server-sent events, and a *viewer* is a client that has one open. Bytes that a
- * client has not read yet are tracked by a `SendBufferAccount`, which closes the connection if slow clients hold too
+ * client has not read yet are tracked by a `SlowReader`, which closes the connection if slow clients hold too
  * much memory.
  */
 export class HttpListener {
   readonly #app: ConsoleApp;
   readonly #logger: Logger;
   readonly #port: ConsolePort;
-  readonly #unread: SendBufferLimit;
+  readonly #unread: UnreadBytes;
   readonly #clock: Clock;
   readonly #corsOrigins: readonly string[] | undefined;
-  readonly #slowReaders = new WeakMap<Socket, SendBufferAccount>();
+  readonly #slowReaders = new WeakMap<Socket, SlowReader>();
   readonly #closeTokens = new WeakMap<Socket, CancelSource>();
   readonly #viewers = new Set<ServerResponse>();
   /** The live responses that have their own limit, and do not count against `viewersMax`. */
@@ -65,7 +65,7 @@ export class HttpListener {
     app: ConsoleApp,
     { clock, logger, corsOrigins }: Pick<ConsoleParts, 'clock' | 'logger' | 'corsOrigins'>,
     port: ConsolePort,
-    unread: SendBufferLimit,
+    unread: UnreadBytes,
   ) {
     this.#clock = clock;
     this.#corsOrigins = corsOrigins;
@@ -120,7 +120,7 @@ export class HttpListener {
   }
 
   /**
-   * Counts a body that the client has not read yet in the connection's `SendBufferAccount`. It is passed by reference,
+   * Counts a body that the client has not read yet in the connection's `SlowReader`. It is passed by reference,
    * so that the files of the page, which are the same bytes for all clients, count only once.
    */
   #countUnread(response: ServerResponse, body: Uint8Array): void {
@@ -134,10 +134,10 @@ export class HttpListener {
    * Returns the tracker of a socket's unread bytes. It ends with the socket, because a pipelined response gets no
    * `close` event.
    */
-  #readerOf(socket: Socket): SendBufferAccount {
+  #readerOf(socket: Socket): SlowReader {
     const existing = this.#slowReaders.get(socket);
     if (existing !== undefined) return existing;
-    const reader = new SendBufferAccount(this.#unread, () => socket.destroy());
+    const reader = new SlowReader(this.#unread, () => socket.destroy());
     this.#slowReaders.set(socket, reader);
     this.#closeTokenOf(socket).listen(() => reader.end());
     return reader;
@@ -167,7 +167,7 @@ export class HttpListener {
     response.writeHead(200, { ...securityHeaders, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' });
     response.flushHeaders();
     // One connection can have several live responses, so each tracks its own unread bytes.
-    const reader = new SendBufferAccount(this.#unread, () => response.req.socket.destroy());
+    const reader = new SlowReader(this.#unread, () => response.req.socket.destroy());
     const count = (): void => reader.count(response.writableLength);
     gone.listen(() => reader.end());
     const send = (text: string | Uint8Array): boolean => {

@@ -32,7 +32,7 @@ import { throttleEnd } from '../io/transport/throttled-ends.js';
 import { throttleRequests } from '../io/transport/throttled-requests.js';
 import { enforceFileReserve } from '../io/transport/socket-listening.js';
 import { countAcceptFailures } from '../io/transport/tcp-connections.js';
-import { SendBufferLimit } from '../io/transport/unread-bytes.js';
+import { UnreadBytes } from '../io/transport/unread-bytes.js';
 import { proxiesToRanges } from '../io/transport/proxies-field.js';
 import { ConsolePort, requestMs } from './access/console-port.js';
 import { followLabels } from '../features/devices/api/follow-labels.js';
@@ -95,7 +95,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   const { origins = [], socketsMax = 10_000, trustedProxies = [] } = options;
   const port = new ConsolePort(node.parts, proxiesToRanges(trustedProxies));
   // Accounts for the bytes that slow clients have not read yet. A node without such a budget sets no limit.
-  const unread = node.parts.unread ?? new SendBufferLimit(Infinity);
+  const unread = node.parts.unread ?? new UnreadBytes(Infinity);
   const listener = new HttpListener(app, { clock, logger, corsOrigins: options.corsOrigins }, port, unread);
   const sockets = new SocketListener({
     operations: allOperations,

@@ -6,7 +6,7 @@ import type { Random } from '../base/random.js';
 import type { Compressor } from '../io/codec/compressor.js';
 import type { Connections } from '../io/transport/connections.js';
 import type { Datagrams } from '../io/transport/datagrams.js';
-import type { SendBufferLimit } from '../io/transport/unread-bytes.js';
+import type { UnreadBytes } from '../io/transport/unread-bytes.js';
 import type { ProcessUsage } from '../io/metrics/process-usage.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { ProcessFacts } from '../base/process-info.js';
@@ -40,7 +40,7 @@ export interface NodeEnvironment {
   /** UDP sockets for devices. Default: `datagrams`. */
   readonly deviceDatagrams?: Datagrams;
   /** Limits the total size of the send buffers of all clients. If undefined, only the per-connection limits apply. */
-  readonly unread?: SendBufferLimit;
+  readonly unread?: UnreadBytes;
   readonly logger: Logger;
   readonly metrics: Metrics;
   /**

@@ -5,7 +5,7 @@ import type { Random } from '../base/random.js';
 import type { Access } from '../cluster/access/api.js';
 import type { Connections } from '../io/transport/connections.js';
 import type { Datagrams } from '../io/transport/datagrams.js';
-import type { SendBufferLimit } from '../io/transport/unread-bytes.js';
+import type { UnreadBytes } from '../io/transport/unread-bytes.js';
 import type { ReleasableView } from '../base/payload-view.js';
 import type { Links } from '../cluster/link/api.js';
 import type { Metrics } from '../io/metrics/api.js';
@@ -27,7 +27,7 @@ export interface HostParts {
   /** UDP sockets for devices. */
   readonly deviceDatagrams: Datagrams;
   /** Limits the total size of the send buffers of all clients. */
-  readonly unread?: SendBufferLimit | undefined;
+  readonly unread?: UnreadBytes | undefined;
   /** The accounts of this node, for modules that admit clients other than members. */
   readonly access: Access;
   /** Persistent storage. `undefined` on a node without `data` and `storage`, and before `start()` has resolved. */

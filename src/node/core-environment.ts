@@ -28,7 +28,7 @@ import { ProcessMetrics } from '../io/metrics/process-metrics.js';
 import { findPublicHost, hostSources } from '../io/nodejs/public-host.js';
 import { deviceReading } from '../io/transport/transport-defaults.js';
 import { createLinkConnections } from '../io/tls/link-connections.js';
-import { SendBufferLimit } from '../io/transport/unread-bytes.js';
+import { UnreadBytes } from '../io/transport/unread-bytes.js';
 import { LimitedLog } from '../base/limited-log.js';
 import { shareOfHeap } from '../base/heap-table.js';
 import { readHeap, readHeapLimit, readMemory, watchHeap } from '../io/nodejs/read-heap.js';
@@ -88,9 +88,9 @@ export function createCoreEnvironment(userOptions: CoreNodeOptions, options: Res
 }
 
 /** Limits the total size of the send buffers of slow clients to a share of the heap limit. */
-function createUnreadBytes(log: LimitedLog, metrics: Metrics): SendBufferLimit {
+function createUnreadBytes(log: LimitedLog, metrics: Metrics): UnreadBytes {
   const bytesMax = shareOfHeap('unreadBytes', readHeapLimit());
-  return new SendBufferLimit(bytesMax, (bytes) => {
+  return new UnreadBytes(bytesMax, (bytes) => {
     transportMetrics.slowClientsClosed.in(metrics).add();
     log.warn(slowClientText, { bytes, bytesMax });
   });

@@ -9,7 +9,7 @@ import { HttpListener } from '../../src/console/http-listener.js';
 import type { LiveResponse, PlainResponse } from '../../src/console/http-message.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { Pending } from '../../src/base/pending.js';
-import { SendBufferLimit } from '../../src/io/transport/unread-bytes.js';
+import { UnreadBytes } from '../../src/io/transport/unread-bytes.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 /** More than the system takes. */
@@ -23,7 +23,7 @@ const answers: Record<string, () => PlainResponse | LiveResponse> = {
 
 /** Runs a server until `use` has ended and its clients have left. `ask` sends requests on a new connection, and waits for their answers to begin. */
 async function serve(
-  unread: SendBufferLimit,
+  unread: UnreadBytes,
   answer: () => PlainResponse | LiveResponse,
   use: (ask: (count: number) => Promise<Socket>, clock: Simulator) => Promise<void>,
 ): Promise<void> {
@@ -62,7 +62,7 @@ describe('HTTP clients that do not read', () => {
   for (const [kind, answer] of Object.entries(answers)) {
     it(`are closed when too many ${kind} responses are pending, and release their capacity on disconnect`, async () => {
       let closed = 0;
-      const unread = new SendBufferLimit(2.9 * length, () => (closed += 1));
+      const unread = new UnreadBytes(2.9 * length, () => (closed += 1));
       await serve(unread, answer, async (ask) => {
         await Promise.all([ask(1), ask(1), ask(1)]);
         assert.equal(Math.round(unread.bytes / length), 2);
@@ -71,7 +71,7 @@ describe('HTTP clients that do not read', () => {
     });
 
     it(`are charged for each ${kind} response that is queued behind another, until they disconnect`, async () => {
-      const unread = new SendBufferLimit(Infinity);
+      const unread = new UnreadBytes(Infinity);
       await serve(unread, answer, async (ask) => {
         await ask(3);
         assert.equal(Math.round(unread.bytes / length), 3);
@@ -80,7 +80,7 @@ describe('HTTP clients that do not read', () => {
     });
 
     it(`release their capacity when they have read a ${kind} response`, async () => {
-      const unread = new SendBufferLimit(Infinity);
+      const unread = new UnreadBytes(Infinity);
       await serve(unread, answer, async (ask) => {
         const client = await ask(1);
         while (client.bytesRead < length) await once(client.resume(), 'data');
@@ -98,7 +98,7 @@ describe('HTTP clients that do not read', () => {
       ended += 1;
     };
     await serve(
-      new SendBufferLimit(Infinity),
+      new UnreadBytes(Infinity),
       () => ({ run }),
       async (ask) => void (await ask(3)),
     );
@@ -116,7 +116,7 @@ describe('an idle live response', () => {
         if (ending === 'fails') throw new Error('broken');
       };
       await serve(
-        new SendBufferLimit(Infinity),
+        new UnreadBytes(Infinity),
         () => ({ run }),
         async (ask, clock) => {
           const client = await ask(1);

@@ -20,10 +20,10 @@ import { Simulator } from '../../src/testing/simulator.js';
 import { fuzzRuns } from '../fuzz-runs.js';
 import type { HeapReading } from '../../src/cluster/access/heap-guard.js';
 import { Usage } from '../../src/cluster/access/usage.js';
-import { SendBufferLimit } from '../../src/io/transport/unread-bytes.js';
+import { UnreadBytes } from '../../src/io/transport/unread-bytes.js';
 import { sentToText } from './sent-text.js';
 
-function open(unread = new SendBufferLimit(Infinity)) {
+function open(unread = new UnreadBytes(Infinity)) {
   const clock = new Simulator({ seed: 1 });
   const bus = createLocalBus({ clock, random: clock.random });
   const sent: { type: string; count?: number; error?: { code: string } }[] = [];
@@ -89,7 +89,7 @@ function open(unread = new SendBufferLimit(Infinity)) {
   return { clock, bus, sent, login, socket, say, collect, connection, longMessages: parts.longMessages, parts };
 }
 
-async function subscribed(unread?: SendBufferLimit) {
+async function subscribed(unread?: UnreadBytes) {
   const opened = open(unread);
   await opened.say({ type: 'hello', id: 0 });
   await opened.say({ type: 'subscribe', id: 1, topic: '/a' });
@@ -149,7 +149,7 @@ describe('the connection of a WebSocket client', () => {
   });
 
   it('accounts for the heap use of each short message that is buffered in its socket', async () => {
-    const unread = new SendBufferLimit(6000);
+    const unread = new UnreadBytes(6000);
     const { bus, clock, socket } = await subscribed(unread);
     socket.bufferedAmount = 100;
     bus.publish('/a', 1);
@@ -386,7 +386,7 @@ describe('the connection of a WebSocket client', () => {
   });
 
   it('sends gaps to lagging clients when the shared buffer fills up, and then closes the one with the most', async () => {
-    const unread = new SendBufferLimit(2_000_000);
+    const unread = new UnreadBytes(2_000_000);
     const [good, slow, worst] = [await subscribed(unread), await subscribed(unread), await subscribed(unread)];
     const fallBehind = ({ socket, bus }: typeof good, bytes: number): void => {
       socket.bufferedAmount = bytes;

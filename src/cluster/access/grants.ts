@@ -53,11 +53,11 @@ export interface Subjects {
   /** Publish over the link of an edge. Unlike `publish`, this includes the status events of the edge's own nodes. */
   readonly 'edge-publish': string;
   /**
-   * Store a record in a stream that collects events from this principal, usually an edge. `isNamedExplicitly` is true
+   * Store a record in a stream that collects events from this principal, usually an edge. `isAskedFor` is true
    * if the stream's configuration names the topic explicitly, and not only by wildcards. `value` is needed only for an
    * alarm.
    */
-  readonly record: { readonly topic: string; readonly isNamedExplicitly: boolean; readonly value?: unknown };
+  readonly record: { readonly topic: string; readonly isAskedFor: boolean; readonly value?: unknown };
   /** Send messages on behalf of a device. */
   readonly speak: NamedDevice;
   /**

@@ -238,7 +238,7 @@ const scopeRestrictions: {
   // System topics are refused unless the stream names the topic explicitly, as when a hub collects the audit logs of
   // its edges. That is safe because a record is only stored and not published, so no node acts on it.
   record: (record, { scope }) => {
-    const isReserved = !record.isNamedExplicitly && isSystemTopic((scope.prefix ?? '') + record.topic);
+    const isReserved = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
     return !isReserved && hasWrittenTopic(scope, record.topic, record.value) ? record : undefined;
   },
   speak: (device, { scope }) => (hasDevice(scope, device) ? device : undefined),

@@ -18,7 +18,7 @@ import {
   streamErrorCodes,
 } from './api.js';
 import type { Metrics } from '../../io/metrics/api.js';
-import type { SendBufferLimit } from '../../io/transport/unread-bytes.js';
+import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { SlabPool } from './machine/send-buffer.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
 import { ClientScheduler } from './client-scheduler.js';
@@ -220,7 +220,7 @@ export interface LinkHubDeps {
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Accounts for the output that clients have not read yet, so that slow readers cannot fill the memory. */
-  readonly unread?: SendBufferLimit | undefined;
+  readonly unread?: UnreadBytes | undefined;
   /** Creates the engine of each connection. @defaultValue the built-in engine */
   readonly createEngine?: EngineFactory;
 }

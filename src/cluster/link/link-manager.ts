@@ -18,7 +18,7 @@ import type {
 } from './api.js';
 import type { LinkEvidence, Member, MemberEvent, Membership } from '../membership/api.js';
 import type { Metrics } from '../../io/metrics/api.js';
-import type { SendBufferLimit } from '../../io/transport/unread-bytes.js';
+import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
 import type { Secrets } from '../../base/secrets.js';
 import type { DialDeps, DialOutcome } from './dial.js';
 import { DirectLinks } from './direct-links.js';
@@ -48,7 +48,7 @@ export interface LinkManagerDeps {
   readonly guesses: GuessLimit;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  readonly unread?: SendBufferLimit | undefined;
+  readonly unread?: UnreadBytes | undefined;
   /** Creates an alternative to the built-in RSocket engine, such as `rsocketJsEngines`. */
   readonly createEngine?: EngineFactory;
 }

@@ -13,7 +13,7 @@ import type { LinkOptions } from './link-options.js';
 import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';
 import { emptyBytes } from '../../base/bytes.js';
 import type { UnauthenticatedConnection } from '../../io/transport/unauthenticated-limit.js';
-import { SendBufferAccount, type SendBufferLimit } from '../../io/transport/unread-bytes.js';
+import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 
 /**
@@ -45,12 +45,12 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly #options: LinkOptions;
   readonly #tickPhaseMs: number;
   /** The node's shared budget for output that clients have not read yet. */
-  readonly #unreadBudget: SendBufferLimit | undefined;
+  readonly #unreadBudget: UnreadBytes | undefined;
   /**
    * Tracks the output that an RSocket client or account has not read, and may close the link to free memory. Never set
    * for a peer with the cluster key.
    */
-  #slowReader: SendBufferAccount | undefined;
+  #slowReader: SlowReader | undefined;
   readonly #scheduler: ClientScheduler;
   /** Throttles the input of an accepted connection. Removed once the peer has proved the cluster key. */
   #intake: FrameIntake | undefined;
@@ -185,7 +185,7 @@ export class RsocketLink implements Link, RsocketEffects {
     if (this.#isThrottledClient()) {
       this.#intake?.throttle(peer.account ?? peer.name);
       if (this.#unreadBudget !== undefined) {
-        this.#slowReader = new SendBufferAccount(this.#unreadBudget, () => this.#abort());
+        this.#slowReader = new SlowReader(this.#unreadBudget, () => this.#abort());
       }
     } else this.#intake = undefined;
     // The peer is authenticated, so the small frame size limit of the handshake ends. An account gets its own payload
@@ -432,7 +432,7 @@ export interface LinkDeps {
   readonly clock: Clock;
   readonly pool: SlabPool;
   readonly scheduler: ClientScheduler;
-  readonly unread?: SendBufferLimit | undefined;
+  readonly unread?: UnreadBytes | undefined;
   readonly options: LinkOptions;
   /**
    * Offset of this node's ticks within the keep-alive period. It differs between nodes, so that they do not all send at

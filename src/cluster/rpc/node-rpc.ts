@@ -339,7 +339,7 @@ export class NodeRpc implements RpcManager, Startable {
   }
 
   /** Sets the store of responses, so that this node accepts calls with an idempotency key. */
-  setResponseStore(responseStore: ResponseStore): void {
+  keepAnswers(responseStore: ResponseStore): void {
     this.#serving.responseStore = responseStore;
   }
 

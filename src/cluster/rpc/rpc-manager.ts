@@ -62,7 +62,7 @@ export interface RpcManager extends RpcApi {
   /** The call that the running code belongs to, when it runs inside a handler. */
   current(): CallContext | undefined;
   /** @internal Sets the store of responses, so that this node accepts calls with an idempotency key. */
-  setResponseStore(responseStore: ResponseStore): void;
+  keepAnswers(responseStore: ResponseStore): void;
   /** Withdraws all registrations. Resolves true when all peers know it, false when time is up first. */
   withdraw(timeoutMs: number): Promise<boolean>;
   /** Refuses new calls as `not-executed`. */

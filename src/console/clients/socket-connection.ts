@@ -20,7 +20,7 @@ import { countExpansions, type SessionParts, SocketSession } from './socket-sess
 import { heapCosts } from '../../cluster/access/machine/quotas.js';
 import { tenantTurnsOf } from '../../cluster/bus/tenant-turns.js';
 import type { Holding, Usage } from '../../cluster/access/usage.js';
-import { SendBufferAccount, type SendBufferLimit } from '../../io/transport/unread-bytes.js';
+import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
 
 /** The part of a WebSocket that a connection uses. */
@@ -42,7 +42,7 @@ export interface ConnectionParts extends Pick<
   readonly clock: Clock;
   readonly logger: Logger;
   readonly usage: Usage;
-  readonly unsentBytes: SendBufferLimit;
+  readonly unsentBytes: UnreadBytes;
   readonly longMessages: LongMessages;
   /**
    * Limits the bytes of first (login) messages that are processed per turn of the event loop. Hundreds can arrive in
@@ -100,7 +100,7 @@ export class SocketConnection {
   /** Called once the login has succeeded, so that the listener stops counting the connection as unauthenticated. */
   readonly #onAdmitted: () => void;
   /** Counts this connection's unsent bytes against the limit of the node, which may terminate the socket. */
-  readonly #unsentBytesTracker: SendBufferAccount;
+  readonly #unsentBytesTracker: SlowReader;
   readonly #outbox: SocketOutbox;
   /** The upgrade request. The credentials of the `hello` message are added to it for all login checks. */
   #request: ConsoleRequest;
@@ -139,7 +139,7 @@ export class SocketConnection {
     this.#socket = socket;
     this.#request = request;
     this.#onAdmitted = onAdmitted;
-    this.#unsentBytesTracker = new SendBufferAccount(parts.unsentBytes, () => this.#terminate());
+    this.#unsentBytesTracker = new SlowReader(parts.unsentBytes, () => this.#terminate());
     this.#outbox = new SocketOutbox(findWriteTimeSlice(parts.clock), {
       write: (text) => {
         const isBehind = socket.bufferedAmount > 0;

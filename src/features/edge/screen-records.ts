@@ -216,8 +216,7 @@ class RecordFilter {
       // The hub later prepends the account's prefix to the topic. Require the leading slash, because otherwise the
       // prefix `/site1` and the topic `0/x` would give `/site10/x`, which belongs to another account.
       isAllowed =
-        topic.startsWith('/') &&
-        this.#edge.allows('record', { topic, isNamedExplicitly: this.#isExplicitlyRequested(topic) });
+        topic.startsWith('/') && this.#edge.allows('record', { topic, isAskedFor: this.#isExplicitlyRequested(topic) });
       if (this.#isAllowedByTopic.size >= cachedPermissionsMax) this.#isAllowedByTopic.clear();
       this.#isAllowedByTopic.set(topic, isAllowed);
     }
@@ -238,7 +237,7 @@ class RecordFilter {
       // An undecodable value names no device, so the record is refused.
       return false;
     }
-    return this.#edge.allows('record', { topic, isNamedExplicitly: false, value });
+    return this.#edge.allows('record', { topic, isAskedFor: false, value });
   }
 
   #isExplicitlyRequested(topic: string): boolean {

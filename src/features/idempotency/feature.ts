@@ -15,6 +15,6 @@ export const idempotency: Feature<StoredResponses, unknown, unknown> = defineFea
   // call with an idempotency key to this callback.
   onJoined: async (host) =>
     host.api(registry).whenPresent(() => {
-      host.clusterParts.rpc.setResponseStore(async (call) => (await host.use(idempotency)).respond(call));
+      host.clusterParts.rpc.keepAnswers(async (call) => (await host.use(idempotency)).respond(call));
     }),
 });

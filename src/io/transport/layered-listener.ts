@@ -13,7 +13,7 @@ import { SocketConnection } from './socket-connection.js';
 import { startListening } from './socket-listening.js';
 import { countAcceptFailures, remoteOf } from './tcp-connections.js';
 import { deviceReading, lingerDefaultMs } from './transport-defaults.js';
-import type { SendBufferLimit } from './unread-bytes.js';
+import type { UnreadBytes } from './unread-bytes.js';
 import {
   type UnauthenticatedConnection,
   type UnauthenticatedDropReason,
@@ -44,7 +44,7 @@ export interface LayeredListenerOptions {
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Limits the total size of the send buffers of all clients, which fill up when clients do not read. */
-  readonly unread?: SendBufferLimit | undefined;
+  readonly unread?: UnreadBytes | undefined;
   readonly layers: readonly Layer[];
   /** Timeout for all handshakes of a connection together. */
   readonly handshakeMs: number;

@@ -5,7 +5,7 @@ import type { AwakeLoop } from './awake-loop.js';
 import { ByteQueue } from './byte-queue.js';
 import type { ReadTimeSlice } from './read-time-slice.js';
 import { findSystemCode } from './transport-errors.js';
-import { SendBufferAccount, type SendBufferLimit } from './unread-bytes.js';
+import { SlowReader, type UnreadBytes } from './unread-bytes.js';
 import { writeDirectly } from './write-directly.js';
 
 export interface SocketConnectionDeps {
@@ -28,7 +28,7 @@ export interface SocketConnectionDeps {
    * Limits the total size of the send buffers of all clients, which fill up when clients do not read. Set only for
    * client connections.
    */
-  readonly sendBufferLimit?: SendBufferLimit | undefined;
+  readonly sendBufferLimit?: UnreadBytes | undefined;
   /** Closes the socket with a reset, if this kind of socket has one. */
   readonly reset: () => void;
 }
@@ -62,12 +62,12 @@ export class SocketConnection implements InnerConnection {
   readonly #directWriteBytesMax: number;
   /** Received bytes that have not been delivered yet. */
   readonly #received = new ByteQueue();
-  readonly #sendBufferLimit: SendBufferLimit | undefined;
+  readonly #sendBufferLimit: UnreadBytes | undefined;
   /**
    * Reports this connection's unsent bytes to `#sendBufferLimit`, which destroys the connections with the most when the
    * total is too large. Created on first use.
    */
-  #sendBufferAccount: SendBufferAccount | undefined;
+  #sendBufferAccount: SlowReader | undefined;
   /**
    * The part of the unsent bytes that belongs to packets which other connections may have queued too (see
    * `#writeRest`). `#sendBufferAccount` counts those separately.
@@ -140,7 +140,7 @@ export class SocketConnection implements InnerConnection {
     this.#reportUnsentBytes();
   }
 
-  #writeShared(account: SendBufferAccount, bytes: Uint8Array, rest: Uint8Array): void {
+  #writeShared(account: SlowReader, bytes: Uint8Array, rest: Uint8Array): void {
     this.#sharedBytes += rest.length;
     this.#socket.write(rest, (failure) => {
       this.#sharedBytes -= rest.length;
@@ -150,9 +150,9 @@ export class SocketConnection implements InnerConnection {
     account.hold(bytes);
   }
 
-  #getSendBufferAccount(): SendBufferAccount | undefined {
+  #getSendBufferAccount(): SlowReader | undefined {
     if (this.#sendBufferLimit !== undefined) {
-      this.#sendBufferAccount ??= new SendBufferAccount(this.#sendBufferLimit, this.destroy.bind(this));
+      this.#sendBufferAccount ??= new SlowReader(this.#sendBufferLimit, this.destroy.bind(this));
     }
     return this.#sendBufferAccount;
   }

@@ -15,7 +15,7 @@ import { awaitDial } from './socket-dial.js';
 import { isLongPath, type ListenFailures, startListening } from './socket-listening.js';
 import { lingerDefaultMs, pausedBytesMax, readingMsMax, receiveBufferBytes } from './transport-defaults.js';
 import { dialError } from './transport-errors.js';
-import type { SendBufferLimit } from './unread-bytes.js';
+import type { UnreadBytes } from './unread-bytes.js';
 import { transportMetrics } from './transport-metrics.js';
 
 /** Options of TCP connections and Unix sockets. */
@@ -44,7 +44,7 @@ export interface TcpConnectionsOptions {
   /** Whether the ports are for clients. The processes of one machine share such ports. @defaultValue false */
   readonly isForClients?: boolean;
   /** Limits the total bytes that are buffered for all accepted connections. @defaultValue undefined: no limit */
-  readonly unread?: SendBufferLimit | undefined;
+  readonly unread?: UnreadBytes | undefined;
   /** Busy-polls for responses after a write. @defaultValue undefined: the event loop may sleep */
   readonly awake?: AwakeLoop | undefined;
 }
@@ -67,7 +67,7 @@ export class TcpConnections implements Connections {
   readonly #failures: ListenFailures;
   readonly #directWriteBytesMax: number;
   readonly #isForClients: boolean;
-  readonly #unread: SendBufferLimit | undefined;
+  readonly #unread: UnreadBytes | undefined;
   readonly #buffer: Uint8Array;
   readonly #reading: ReadTimeSlice;
 
@@ -124,7 +124,7 @@ export class TcpConnections implements Connections {
     });
   }
 
-  #wrap(socket: Socket, reader: SharedBufferReader, remote: string, unread?: SendBufferLimit): SocketConnection {
+  #wrap(socket: Socket, reader: SharedBufferReader, remote: string, unread?: UnreadBytes): SocketConnection {
     const connection = new SocketConnection({
       socket,
       clock: this.#clock,

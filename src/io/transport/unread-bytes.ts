@@ -1,15 +1,15 @@
 /**
  * Limits the total size of the send buffers of all clients of a node, so that clients that do not read cannot exhaust
  * its memory. These bytes are off-heap, so the limits on heap usage do not see them. Each connection reports its queued
- * bytes through its own `SendBufferAccount`, and above the limit the connections with the most are closed.
+ * bytes through its own `SlowReader`, and above the limit the connections with the most are closed.
  *
  * A *shared chunk* is one array that is queued for several connections, such as a large message with many subscribers.
  * It counts only once toward the total.
  */
-export class SendBufferLimit {
+export class UnreadBytes {
   readonly #bytesMax: number;
   readonly #onClosed: (bytes: number) => void;
-  readonly #accounts = new Set<SendBufferAccount>();
+  readonly #accounts = new Set<SlowReader>();
   /** Reference count of each shared chunk: the number of connections that have it queued. */
   readonly #chunks = new Map<Uint8Array, number>();
   #bytes = 0;
@@ -33,10 +33,10 @@ export class SendBufferLimit {
   }
 
   /**
-   * Called by `SendBufferAccount` when its queued bytes change. Above the limit this closes connections, possibly the
+   * Called by `SlowReader` when its queued bytes change. Above the limit this closes connections, possibly the
    * calling one.
    */
-  change(account: SendBufferAccount, addedBytes: number): void {
+  change(account: SlowReader, addedBytes: number): void {
     this.#bytes += addedBytes;
     if (account.bytes > 0) this.#accounts.add(account);
     else this.#accounts.delete(account);
@@ -44,7 +44,7 @@ export class SendBufferLimit {
   }
 
   /**
-   * Called by `SendBufferAccount` to change the reference count of a chunk. Returns the change in memory, which is
+   * Called by `SlowReader` to change the reference count of a chunk. Returns the change in memory, which is
    * nonzero only for the first and the last reference.
    */
   share(chunk: Uint8Array, change: 1 | -1): number {
@@ -56,7 +56,7 @@ export class SendBufferLimit {
   }
 
   /**
-   * Called by `SendBufferAccount`. Returns the size of a chunk divided by the number of connections that have it
+   * Called by `SlowReader`. Returns the size of a chunk divided by the number of connections that have it
    * queued.
    */
   partOf(chunk: Uint8Array): number {
@@ -84,21 +84,21 @@ export class SendBufferLimit {
 }
 
 /**
- * Counts the queued bytes of one connection toward `SendBufferLimit`. `end` MUST be called when the connection closes.
+ * Counts the queued bytes of one connection toward `UnreadBytes`. `end` MUST be called when the connection closes.
  */
-export class SendBufferAccount {
+export class SlowReader {
   /**
    * Closes the connection immediately. It can be called during a write to any connection, so it MUST notify its owner
    * asynchronously.
    */
   readonly close: () => void;
-  readonly #limit: SendBufferLimit;
+  readonly #limit: UnreadBytes;
   readonly #chunks: Uint8Array[] = [];
   #unsharedBytes = 0;
   #chunkBytes = 0;
   #isEnded = false;
 
-  constructor(limit: SendBufferLimit, close: () => void) {
+  constructor(limit: UnreadBytes, close: () => void) {
     this.#limit = limit;
     this.close = close;
   }

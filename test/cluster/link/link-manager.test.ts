@@ -8,7 +8,7 @@ import { SeededRandom } from '../../../src/base/random.js';
 import { bytesToText, textToBytes } from '../../../src/base/text.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import type { Connection, Connections } from '../../../src/io/transport/connections.js';
-import { SendBufferLimit } from '../../../src/io/transport/unread-bytes.js';
+import { UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
 import type { Stream } from '../../../src/cluster/link/api.js';
 import { GuestLinks } from '../../../src/cluster/link/guest-links.js';
 import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.js';
@@ -44,7 +44,7 @@ describe('link manager', () => {
 
   it('closes no link between nodes to make space for clients', async () => {
     const world = new LinkWorld();
-    world.unread = new SendBufferLimit(0);
+    world.unread = new UnreadBytes(0);
     const nodes = [await world.add('a'), await world.add('b')];
     meet(nodes);
     await world.until(() => nodes.every((node) => node.links.links().length === 1));
@@ -653,7 +653,7 @@ describe('RSocket clients', () => {
 
   it('are closed by largest backlog first when their unread responses exceed the shared limit', async () => {
     const [names, length] = [['large', 'small'], 4_000_000];
-    const unread = new SendBufferLimit(2.5 * length);
+    const unread = new UnreadBytes(2.5 * length);
     const { world, node, dial } = await withRawClients({ authenticate: async () => names.shift() }, unread);
     node.links.serve('rpc', ({ stream }) => {
       stream.nextAndComplete(emptyBytes, new Uint8Array(length));
@@ -677,7 +677,7 @@ describe('RSocket clients', () => {
   });
 
   it('have their unread responses counted until the connection closes, even after they end the link', async () => {
-    const unread = new SendBufferLimit(Infinity);
+    const unread = new UnreadBytes(Infinity);
     const { world, node, dial } = await withRawClients({ authenticate: async () => 'reader' }, unread);
     node.links.serve('rpc', ({ stream }) => {
       stream.nextAndComplete(emptyBytes, new Uint8Array(4_000_000));
@@ -838,7 +838,7 @@ interface RawClient {
 /** One node, and a function that connects clients to it. */
 async function withRawClients(
   options: GivenLinkOptions = {},
-  unread = new SendBufferLimit(Infinity),
+  unread = new UnreadBytes(Infinity),
 ): Promise<{
   world: LinkWorld;
   node: LinkNode;

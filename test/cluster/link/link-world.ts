@@ -11,7 +11,7 @@ import type { EngineFactory } from '../../../src/cluster/link/link-engine.js';
 import { LinkManager } from '../../../src/cluster/link/link-manager.js';
 import { type GivenLinkOptions, resolveLinkOptions } from '../../../src/cluster/link/link-options.js';
 import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
-import { SendBufferLimit } from '../../../src/io/transport/unread-bytes.js';
+import { UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
 import { MemoryMembership, memoryMember } from '../../../src/testing/memory-membership.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { CountedMetrics } from '../../testing/counted-metrics.js';
@@ -90,7 +90,7 @@ export interface NodeParts {
   readonly options?: GivenLinkOptions;
   readonly logger?: Logger;
   readonly createEngine?: EngineFactory;
-  readonly unread?: SendBufferLimit;
+  readonly unread?: UnreadBytes;
 }
 
 /** Creates and starts a node's links. */
@@ -137,7 +137,7 @@ export class LinkWorld {
   /** What the nodes logged as `warn`: node, text, and the node that it is about. */
   readonly warnings: string[] = [];
   /** For the nodes that are added next. */
-  unread = new SendBufferLimit(Infinity);
+  unread = new UnreadBytes(Infinity);
 
   constructor(seed = 1) {
     this.simulator = new Simulator({ seed });

@@ -14,7 +14,7 @@ import {
   defineService,
 } from '../../../src/index.js';
 import { readHeapLimit } from '../../../src/io/nodejs/read-heap.js';
-import { SendBufferAccount, type SendBufferLimit } from '../../../src/io/transport/unread-bytes.js';
+import { SlowReader, type UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
 import { eventually } from '../process-fixture.js';
 
 /** The address of a port, and what a client says there to get long answers, or the events on `/mqtt/a`. */
@@ -67,7 +67,7 @@ const ways: Record<string, Way> = {
 
 describe('the bytes buffered for the clients of a real node', () => {
   let node: ClusterNode;
-  let unread: SendBufferLimit;
+  let unread: UnreadBytes;
   let warnings: string[];
 
   beforeEach(async () => {
@@ -82,7 +82,7 @@ describe('the bytes buffered for the clients of a real node', () => {
   it('may take half of the heap limit, and a client that is closed for them is logged and counted', () => {
     const bytesMax = Math.max(readHeapLimit() / 2, 128 * 2 ** 20);
     let closed = 0;
-    const reader = new SendBufferAccount(unread, () => (closed += 1));
+    const reader = new SlowReader(unread, () => (closed += 1));
     reader.count(bytesMax);
     assert.equal(closed, 0);
     reader.count(bytesMax + 1);

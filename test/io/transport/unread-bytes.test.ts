@@ -5,16 +5,16 @@ import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import type { Connection, Connections } from '../../../src/io/transport/connections.js';
 import { LayeredListener } from '../../../src/io/transport/layered-listener.js';
 import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
-import { SendBufferAccount, SendBufferLimit } from '../../../src/io/transport/unread-bytes.js';
+import { SlowReader, UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 
 describe('the budget for bytes that clients have not read', () => {
   it('closes the largest readers until a quarter is free, and stops counting them', () => {
     const closed: number[] = [];
-    const unread = new SendBufferLimit(100);
+    const unread = new UnreadBytes(100);
     const readers = [5, 20, 24, 22, 19, 11].map((bytes) => {
-      const reader = new SendBufferAccount(unread, () => closed.push(bytes));
+      const reader = new SlowReader(unread, () => closed.push(bytes));
       reader.count(bytes);
       return reader;
     });
@@ -25,20 +25,17 @@ describe('the budget for bytes that clients have not read', () => {
 
   it('spares the readers of a shared chunk, if closing another one frees more', () => {
     const closed: string[] = [];
-    const unread = new SendBufferLimit(100);
+    const unread = new UnreadBytes(100);
     const chunk = new Uint8Array(40);
-    for (let count = 0; count < 10; count += 1) new SendBufferAccount(unread, () => closed.push('shares')).hold(chunk);
-    for (const bytes of [31, 30]) new SendBufferAccount(unread, () => closed.push(`owns ${bytes}`)).count(bytes);
+    for (let count = 0; count < 10; count += 1) new SlowReader(unread, () => closed.push('shares')).hold(chunk);
+    for (const bytes of [31, 30]) new SlowReader(unread, () => closed.push(`owns ${bytes}`)).count(bytes);
     assert.deepEqual([closed, unread.bytes], [['owns 31'], 70]);
   });
 
   it('counts a shared chunk once, until its last reader has ended', () => {
-    const unread = new SendBufferLimit(100);
+    const unread = new UnreadBytes(100);
     const chunk = new Uint8Array(60);
-    const [first, last] = [
-      new SendBufferAccount(unread, () => assert.fail()),
-      new SendBufferAccount(unread, () => assert.fail()),
-    ];
+    const [first, last] = [new SlowReader(unread, () => assert.fail()), new SlowReader(unread, () => assert.fail())];
     for (const reader of [first, last, last]) reader.hold(chunk);
     first.release(chunk);
     first.end();
@@ -54,7 +51,7 @@ describe('accepted connections whose clients do not read', () => {
   const length = 12 * 2 ** 20;
   const clock = new NodeClock();
   const layered = { clock, logger: silentLogger, metrics: noMetrics, layers: [], handshakeMs: 9000, handshakesMax: 9 };
-  const listeners: Record<string, (unread: SendBufferLimit) => Pick<Connections, 'listen'>> = {
+  const listeners: Record<string, (unread: UnreadBytes) => Pick<Connections, 'listen'>> = {
     TCP: (unread) => new TcpConnections({ clock, unread, writesAtOnce: true }),
     layers: (unread) => new LayeredListener({ ...layered, unread, port: 'mqtt' }),
   };
@@ -75,7 +72,7 @@ describe('accepted connections whose clients do not read', () => {
 
   for (const [name, create] of Object.entries(listeners)) {
     it(`continue when the one with the most buffered bytes is closed: ${name}`, async () => {
-      const unread = new SendBufferLimit(2.5 * length);
+      const unread = new UnreadBytes(2.5 * length);
       const listener = create(unread);
       const [large, small] = [await open(listener), await open(listener)];
       for (const { connection } of [large, large, small]) connection.write(new Uint8Array(length));
@@ -84,7 +81,7 @@ describe('accepted connections whose clients do not read', () => {
     });
 
     it(`release their budget when their clients disconnect: ${name}`, async () => {
-      const unread = new SendBufferLimit(Infinity);
+      const unread = new UnreadBytes(Infinity);
       const { client, connection, next } = await open(create(unread));
       for (const bytes of [length, 100]) connection.write(new Uint8Array(bytes));
       assert.equal(unread.bytes, length + 100);
@@ -95,7 +92,7 @@ describe('accepted connections whose clients do not read', () => {
   }
 
   it('do not include one that the node has dialed, as a bridge does', async () => {
-    const unread = new SendBufferLimit(Infinity);
+    const unread = new UnreadBytes(Infinity);
     const connections = new TcpConnections({ clock, unread, writesAtOnce: true });
     const server = await connections.listen({ host: '127.0.0.1', port: 0 }, (one) => stops.push(() => one.destroy()));
     const dialed = await connections.dial(server.local, { timeoutMs: 9000 });
@@ -105,7 +102,7 @@ describe('accepted connections whose clients do not read', () => {
   });
 
   it('all stay open with a shared packet, and release it when their clients disconnect', async () => {
-    const unread = new SendBufferLimit(1.1 * length);
+    const unread = new UnreadBytes(1.1 * length);
     const listener = new TcpConnections({ clock, unread, writesAtOnce: true });
     const all = [await open(listener), await open(listener), await open(listener)];
     const packet = new Uint8Array(length);
