@@ -376,11 +376,12 @@ export class HostedStream {
 
   async info(): Promise<StreamInfo> {
     const { name, log, definition } = this.leader;
+    // Read before the first `await`, so that a reader that starts at `next` gets all appends that follow its call.
+    const { first, next, bytes } = log;
     // Hide the internal consumer of a job queue. It only marks how far the job has compacted the stream, which would
     // look like lag.
     const listed = [...this.#consumers.values()].filter((consumer) => consumer.name !== '$job');
     const consumers = await Promise.all(listed.map((consumer) => consumer.info()));
-    const { first, next, bytes } = log;
     const followers = this.leader.replicated?.inSyncFollowers() ?? [];
     // In the public result, `home` is the leader, `copy` its first in-sync follower, and `copyNodes` all of them.
     const [firstFollower] = followers;

@@ -23,9 +23,9 @@ import type { NodeStreamParts } from './stream-context.js';
 import { NodeConsumer } from './consumers/node-consumer.js';
 import { PastReadings } from './reading/past-readings.js';
 import { Reading } from './reading/reading.js';
-import { PendingSource } from './reading/pending-source.js';
+import { ResumingSource } from './reading/resuming-source.js';
 import { toPatterns, toStartPoint } from './reading/start-point.js';
-import type { ChunkSource, NewRecord } from './stream-host.js';
+import type { ChunkSource, NewRecord, ReadRequest } from './stream-host.js';
 
 /**
  * The handle of a stream without partitions, for a program on any node. It forwards each operation to the current
@@ -63,7 +63,7 @@ export class NodeStream implements EventStream {
   }
 
   read(options: ReadOptions = {}): StreamReading {
-    const { hostOf, canHaveTwoLeaders: canMerge, logger } = this.#parts;
+    const { logger } = this.#parts;
     const warn = (gap: StreamGap): void =>
       logger.warn('a reader of a stream misses events', { stream: this.name, ...gap });
     const { onGap = warn, signal, after, untilNow = false } = options;
@@ -77,19 +77,8 @@ export class NodeStream implements EventStream {
       patterns: toPatterns(options.topics),
       untilNow,
     };
-    const open = async (): Promise<ChunkSource> => {
-      const host = hostOf(this.name);
-      if (after !== undefined) {
-        const gap = await findMergeGap(host, this.name, after);
-        if (gap !== undefined) onGap(gap);
-        return host.read(request);
-      }
-      return canMerge(this.name)
-        ? (this.#pastReadings ??= new PastReadings()).open(host, request, onGap)
-        : host.read(request);
-    };
     return new Reading({
-      open: () => new PendingSource(open),
+      open: () => this.#openSource(request, after, onGap),
       newReader: () => new EventReader(this.#parts.decoder),
       // A program can pass a schema that validates and converts the values.
       convert: findConversion(options),
@@ -107,6 +96,30 @@ export class NodeStream implements EventStream {
 
   async info(): Promise<StreamInfo> {
     return this.#parts.hostOf(this.name).info(this.name);
+  }
+
+  #openSource(request: ReadRequest, after: ReadOptions['after'], onGap: (gap: StreamGap) => void): ChunkSource {
+    const { clock, hostOf, canHaveTwoLeaders } = this.#parts;
+    const isReplicated = (): boolean => this.#parts.isReplicated(this.name);
+    let uncheckedEvent = after;
+    // Where `from: 'new'` began. The next leader must not skip the events that have been appended since.
+    let firstNew: number | undefined;
+    const open = async (position = firstNew): Promise<ChunkSource> => {
+      const host = hostOf(this.name);
+      const gap = uncheckedEvent && (await findMergeGap(host, this.name, uncheckedEvent));
+      const wasChecked = uncheckedEvent !== undefined;
+      uncheckedEvent = undefined;
+      if (gap !== undefined) onGap(gap);
+      const resumed = position === undefined ? request : { ...request, from: toStartPoint({ sequence: position }) };
+      if (resumed.from.kind === 'new' && isReplicated()) {
+        firstNew = (await host.info(this.name)).next ?? 1;
+        return open();
+      }
+      if (!canHaveTwoLeaders(this.name)) return host.read(resumed);
+      // The check of `after` has already reported a merge before the start of this read.
+      return (this.#pastReadings ??= new PastReadings()).open(host, resumed, wasChecked ? undefined : onGap);
+    };
+    return new ResumingSource({ clock, open, isReplicated });
   }
 
   #appendTraced(queue: AppendQueue, record: NewRecord): Promise<AppendReceipt> {

@@ -83,7 +83,7 @@ export class PartitionedStream implements EventStream {
     this.#partitions[0]?.read(options);
     // Read only the requested partition, or all if none is given.
     const chosen = [...this.#partitions.entries()].filter(([index]) => index === (partition ?? index));
-    return readPartitions(chosen, options, this.#parts);
+    return readPartitions(chosen, options);
   }
 
   consumer(name: string, options: ConsumerOptions = {}): StreamConsumer {

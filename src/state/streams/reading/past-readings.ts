@@ -28,7 +28,7 @@ export class PastReadings {
    * logs diverge before that start, the reader has never seen the current log's records between those two points, so
    * they are reported as a `merged` gap.
    */
-  async open(host: StreamHost, request: ReadRequest, onGap: (gap: StreamGap) => void): Promise<ChunkSource> {
+  async open(host: StreamHost, request: ReadRequest, onGap?: (gap: StreamGap) => void): Promise<ChunkSource> {
     const { lives: generations } = await host.sourceInfo(request.stream);
     // A leader of an older release reports no generations, so there is nothing to compare.
     if (generations === undefined) return host.read(request);
@@ -38,7 +38,7 @@ export class PastReadings {
       this.#readings.findLast(({ next }) => next === first) ??
       this.#readings.findLast((one) => one.first < first && first < one.next);
     const firstDivergent = continued === undefined ? first : findGenerationFork(continued.generations, generations);
-    if (firstDivergent < first) onGap({ from: firstDivergent, to: first, reason: 'merged' });
+    if (firstDivergent < first) onGap?.({ from: firstDivergent, to: first, reason: 'merged' });
     const source = await host.read(request);
     const reading = { generations, first, next: first };
     if (this.#readings.push(reading) > readingsMax) this.#readings.shift();
