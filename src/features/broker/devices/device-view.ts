@@ -347,15 +347,16 @@ export class DeviceView implements DeviceClient {
 
   /**
    * Offers a message to the gateway. `id` deduplicates a resent QoS 2 message. The result `topic-invalid` means that it
-   * is not a device message.
+   * is not a device message. `isForcedWill` marks the will of a client that this node has disconnected in order to stop
+   * or to move it.
    */
-  onMessage(message: MessageFields, id?: string): MessageOutcome | Promise<MessageOutcome> {
+  onMessage(message: MessageFields, id?: string, isForcedWill = false): MessageOutcome | Promise<MessageOutcome> {
     const { payload, qos, properties } = message;
     const topic = this.#stripTenantPrefix(message.topic);
     const userProperties = properties?.userProperties;
     const publisher = this.#devices.publisherHeader === true ? toPublisher(this.clientId) : undefined;
     const headers = userProperties === undefined ? noHeaders : toHeaders(userProperties, publisher);
-    const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic) };
+    const live = { topic, payload, qos, headers, id, publisher, child: this.#findOrigin(topic), isForcedWill };
     // The command `scalebus retained copy` publishes old messages again, which the gateway must not take for live ones.
     // They are recognized by that command's client id. The retain flag alone would not do, because devices set it on
     // live messages too, and bridges forward it.
@@ -426,10 +427,9 @@ export class DeviceView implements DeviceClient {
     for (const filter of this.#filters?.keys() ?? []) this.#handlers?.onUnsubscribe(filter);
     this.#filters = undefined;
     this.#window?.end();
-    if (will !== undefined) void this.onMessage(will);
-    if (!this.#isEndPostponed) {
-      this.#handlers?.onClosed(isNormalDisconnect ? 'left' : (endReasons.get(code) ?? 'protocol'));
-    }
+    const reason = isNormalDisconnect ? 'left' : (endReasons.get(code) ?? 'protocol');
+    if (will !== undefined) void this.onMessage(will, undefined, reason === 'stopping');
+    if (!this.#isEndPostponed) this.#handlers?.onClosed(reason);
   }
 
   /**

@@ -345,17 +345,17 @@ export class MqttClient implements DeviceClient, PortHandlers {
     this.#cancelAckTimer?.();
     this.#window.end();
     // `left` is a normal DISCONNECT, which discards the will.
-    if (endReason !== 'left') this.#deliverWill();
+    if (endReason !== 'left') this.#deliverWill(endReason === 'stopping');
     this.#handlers?.onClosed(endReason);
   }
 
-  #deliverWill(): void {
+  #deliverWill(isForcedWill: boolean): void {
     const { will, counters } = this.#deps;
     if (will === undefined) return;
     const { retain = false, ...message } = will;
     if (retain) counters.retainIgnored += 1;
     // Nobody waits for the outcome of a will.
-    Promise.resolve(this.#deliver(message)).catch(() => undefined);
+    Promise.resolve(this.#deliver(isForcedWill ? { ...message, isForcedWill } : message)).catch(() => undefined);
   }
 }
 

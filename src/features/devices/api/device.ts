@@ -242,6 +242,8 @@ export interface TransportMessage {
   readonly parent?: DeviceRef | undefined;
   /** @internal The topic names only this child of the client. The message is refused unless the directory confirms the parent. */
   readonly child?: DeviceOrigin | undefined;
+  /** @internal The message is the will of a client that this node has disconnected in order to stop or to move it. */
+  readonly isForcedWill?: boolean | undefined;
   /**
    * True if the message is decoded only to find its device, and will be decoded again. A protocol MUST NOT treat that
    * second decoding as a duplicate.

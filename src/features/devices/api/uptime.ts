@@ -7,7 +7,8 @@ import { onGrid } from '../../../base/time/grid.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 import { readinessOf } from '../../../host/readiness.js';
-import { reconnectGraceMs, type Span, UptimeSpans } from '../machine/uptime-spans.js';
+import { type Span, UptimeSpans } from '../machine/uptime-spans.js';
+import { reconnectGraceMs } from './machine/reconnect-grace.js';
 
 /**
  * Tracks when the cluster was listening for devices. Timeouts that wait for a device, such as offline alarms, are

@@ -483,8 +483,8 @@ export class HeldDevices {
     });
   }
 
-  #drop(held: HeldDevice, reason: Parameters<DevicePort['drop']>[0]): void {
-    this.end(held, reason);
+  #drop(held: HeldDevice, reason: Parameters<DevicePort['drop']>[0], recordedReason: string = reason): void {
+    this.end(held, recordedReason);
     if (held.isConnected) held.port.drop(reason);
   }
 
@@ -506,7 +506,9 @@ export class HeldDevices {
     const version = this.sendClaimForAbsentDevice(name, claimFields, !finalReasons.has(reason));
     if (reason === 'moved') this.outbox.onMoved(name);
     else this.#announce(held, offlineTopic(ref), { reason, version });
-    for (const child of this.#children.get(name) ?? []) this.#drop(child, 'parent-offline');
+    // If this node has disconnected the parent, its children are expected back too, and their reason must show that.
+    const childReason = reason === 'stopping' ? reason : 'parent-offline';
+    for (const child of this.#children.get(name) ?? []) this.#drop(child, 'parent-offline', childReason);
   }
 
   #announce({ name, ref, port, edge }: HeldDevice, topic: string, more: object): void {

@@ -345,6 +345,9 @@ export class DeviceInbox {
     if (item.kind === 'more') return this.#readMore(item, message);
     if (item.kind === 'login') return this.#logIn(item, message);
     if (item.kind === 'unreadable') return this.#onUnreadablePart(item, message);
+    // A will that this node has caused does not show that the device has failed. Its session ends with the connection
+    // instead, with the reason `stopping`, which gives the device time to reconnect before an alarm is raised.
+    if (item.kind === 'offline' && message.isForcedWill === true) return 'taken';
     // A protocol sets `retainedAs` on an item that only repeats known state, to have it treated as a retained message.
     const retainedTopic = item.retainedAs ?? (message.isRetained === true ? message.topic : undefined);
     if (retainedTopic !== undefined) return this.#onRetained(item, retainedTopic, message);

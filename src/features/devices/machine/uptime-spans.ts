@@ -1,8 +1,8 @@
+import { reconnectGraceMs } from '../api/machine/reconnect-grace.js';
+
 /** An interval in which devices could reach the cluster. */
 export type Span = readonly [fromMs: number, toMs: number];
 
-/** After an outage, every device gets at least this long to reconnect. */
-export const reconnectGraceMs = 30_000;
 /**
  * Uptime is saved periodically, so after a crash the last span ends at its last save, although the cluster ran a little
  * longer. A message that arrived up to this long after the recorded start of an outage still counts as before it.

@@ -1,5 +1,6 @@
 import { ClusterError } from '../../../base/errors.js';
 import { findBusTenant, findTenant } from '../../../base/tenant-names.js';
+import { findReconnectDeadlineMs, reconnectGraceMs } from '../../devices/api/machine/reconnect-grace.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import { unsetBeforeMs } from './device-clock.js';
@@ -31,6 +32,9 @@ export const alarmTimers: readonly Timer[] = ['for', 'silent', 'clearFor', 'with
  * With `times: 3` and `within: 10m` in place of `for`, `raise` must be true for three events in ten minutes. An event
  * for which it is true is called a *hit*. With `silent: 10m` in place of `raise`, the alarm is raised after ten minutes
  * without an event.
+ *
+ * A device that its own node has disconnected, as for a restart, gets a grace period to reconnect. The `for` timer runs
+ * at least until its end, even in a rule without `for`.
  *
  * States:
  * - Inactive: there is no alarm, or a cleared one.
@@ -183,16 +187,25 @@ export class AlarmMachine {
 
   /** Returns the deadline of a timer on the clock of the node, or `Infinity` if the timer is not running. */
   dueMs(state: KeyState, timer: Timer): number {
-    const { forMs, clearForMs, silentMs, times, clear } = this.#plan;
+    const { clearForMs, silentMs, times, clear } = this.#plan;
     // Converts a key time to the node's clock, and adds the time that the rule waits for late events.
     const lagMs = this.#rule.lateMs - (state.skewMs ?? 0);
     if (state.alarm?.active !== true) {
-      if (timer === 'for') return this.#raiseDueMs(state, (state.holdsMs ?? Infinity) + lagMs, forMs);
+      const sinceMs = (state.holdsMs ?? Infinity) + lagMs;
+      if (timer === 'for') return this.#raiseDueMs(state, sinceMs, this.#findRaiseWait(state));
       return timer === 'silent' ? this.#raiseDueMs(state, state.heardMs ?? Infinity, silentMs) : Infinity;
     }
     if (timer === 'clearFor') return endOfWait(state, state.holdsMs, clearForMs) + lagMs;
     if (timer === 'within' && clear === undefined) return endOf(state.hits?.at(-1), times?.withinMs) + lagMs;
     return this.#notifyDueMs(state, state.alarm, timer);
+  }
+
+  /** The length of the `for` timer: that option, or the rest of the device's grace period if that is longer. */
+  #findRaiseWait(state: KeyState): AlarmWait | undefined {
+    const { forMs } = this.#plan;
+    const graceMs = state.holdsMs === undefined ? 0 : findGraceMs(this.#rule, state.cause, state.holdsMs);
+    if (graceMs === 0) return forMs;
+    return Math.max(graceMs, (typeof forMs === 'function' ? state.waitMs : forMs) ?? 0);
   }
 
   /**
@@ -211,7 +224,7 @@ export class AlarmMachine {
    */
   firstDueMs(state: KeyState): number {
     if (state.alarm?.active !== true) {
-      const hasTimers = (this.#plan.forMs ?? this.#plan.silentMs) !== undefined;
+      const hasTimers = (state.holdsMs ?? this.#plan.silentMs) !== undefined;
       return hasTimers ? Math.min(this.dueMs(state, 'for'), this.dueMs(state, 'silent')) : Infinity;
     }
     let dueMs = Infinity;
@@ -364,13 +377,20 @@ export class AlarmMachine {
    */
   #shouldRaise(state: KeyState, hit: RuleMessage | undefined, timeMs: number): boolean {
     const { forMs, times } = this.#plan;
+    if ((forMs ?? state.holdsMs) !== undefined || findGraceMs(this.#rule, hit, timeMs) > 0) {
+      return this.#updateRaiseWait(state, hit, timeMs);
+    }
+    return hit !== undefined && (state.hits?.length ?? 1) >= (times?.count ?? 1);
+  }
+
+  /** Starts, continues or cancels the `for` timer. Returns true if it has expired. */
+  #updateRaiseWait(state: KeyState, hit: RuleMessage | undefined, timeMs: number): boolean {
     const isHit = hit !== undefined;
-    if (forMs === undefined) return isHit && (state.hits?.length ?? 1) >= (times?.count ?? 1);
-    if (isHit) computeWait(state, forMs, hit);
+    if (isHit) computeWait(state, this.#plan.forMs ?? 0, hit);
     else state.waitMs = undefined;
     state.holdsMs = isHit ? (state.holdsMs ?? timeMs) : undefined;
     if (!isHit && state.alarm === undefined) state.cause = undefined;
-    return timeMs >= endOfWait(state, state.holdsMs, forMs);
+    return timeMs >= endOfWait(state, state.holdsMs, this.#findRaiseWait(state) ?? 0);
   }
 
   #evaluateSeverity(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput | undefined {
@@ -501,6 +521,21 @@ export class AlarmMachine {
  */
 export function findEventTenant({ name }: RulePlan, { topic }: RuleMessage): string | undefined {
   return findTenant(name) === undefined ? findBusTenant(topic) : undefined;
+}
+
+/**
+ * Returns how long after `fromMs` an event may not raise the alarm yet, because it says that a node has disconnected
+ * its device, which is expected back. That is 0 for any other event, and for an alarm that counts events.
+ */
+export function findGraceMs(
+  { isOfDevices, alarm, window }: RulePlan,
+  hit: RuleMessage | undefined,
+  fromMs: number,
+): number {
+  if (!isOfDevices || alarm?.raise === undefined || (alarm.times ?? window) !== undefined) return 0;
+  const deadlineMs = findReconnectDeadlineMs(hit?.value) ?? fromMs;
+  // The deadline comes from the clock of another node, which may be ahead.
+  return Math.min(Math.max(0, deadlineMs - fromMs), reconnectGraceMs);
 }
 
 /**

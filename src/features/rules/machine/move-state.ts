@@ -2,6 +2,7 @@
  * Converts the stored state of one key of a rule when its context changes: to the clock of another node, or to a new
  * version of the rule.
  */
+import { findGraceMs } from './alarm-machine.js';
 import { KeyState } from './key-state.js';
 import type { RulePlan } from './rule-plan.js';
 
@@ -61,10 +62,12 @@ export function adaptState(plan: RulePlan, state: KeyState, shape: number): KeyS
 }
 
 /**
- * Drops the parts of the alarm state that the new version has no use for. `holdsMs` belongs to the option `for`, or to
- * `clearFor` while the alarm is active. `heardMs` belongs to `silent`, and `hits` to `times`.
+ * Drops the parts of the alarm state that the new version has no use for. `holdsMs` belongs to the option `for` or a
+ * device's grace period, or to `clearFor` while the alarm is active. `heardMs` belongs to `silent`, and `hits` to
+ * `times`.
  */
-function adaptAlarm({ alarm }: RulePlan, state: KeyState): void {
+function adaptAlarm(plan: RulePlan, state: KeyState): void {
+  const { alarm } = plan;
   if (alarm === undefined) {
     state.waitMs = undefined;
     state.alarm = undefined;
@@ -73,9 +76,15 @@ function adaptAlarm({ alarm }: RulePlan, state: KeyState): void {
     state.unseenMs = undefined;
   }
   state.isQuiet = false;
-  if ((state.alarm?.active === true ? alarm?.clearForMs : alarm?.forMs) === undefined) state.holdsMs = undefined;
+  if (!hasWait(plan, state)) state.holdsMs = undefined;
   if (alarm?.silentMs === undefined) state.heardMs = undefined;
   if (alarm?.times === undefined) state.hits = undefined;
   // An alarm with `times` can clear some time after its last counted event, so an active one needs such an event.
   else if (state.alarm?.active === true) state.hits ??= [state.eventMs ?? state.usedMs];
+}
+
+/** Whether the alarm waits before its next change, which is to clear if it is active, and otherwise to be raised. */
+function hasWait(plan: RulePlan, { alarm, cause, holdsMs = Infinity }: KeyState): boolean {
+  if (alarm?.active === true) return plan.alarm?.clearForMs !== undefined;
+  return plan.alarm?.forMs !== undefined || findGraceMs(plan, cause, holdsMs) > 0;
 }

@@ -97,8 +97,7 @@ for (const how of ['stop', 'kill'] as const) {
         });
         await restart(how, 10_000);
         const gone = how === 'stop' ? 'offline stopping' : 'offline node-lost';
-        const child = how === 'stop' ? 'offline parent-offline' : gone;
-        const after = { ...lasting, 'p/child': child, 'p/connected': gone, 'quiet/a': gone };
+        const after = { ...lasting, 'p/child': gone, 'p/connected': gone, 'quiet/a': gone };
         assert.deepEqual(await list(), after);
         await cluster.pass(65_000);
         assert.deepEqual(await list(), after);

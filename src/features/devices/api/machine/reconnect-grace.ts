@@ -1,0 +1,14 @@
+import { readField } from '../../../../base/errors.js';
+
+/** Time that a device gets to reconnect after the cluster has ended its connection, or was down. */
+export const reconnectGraceMs = 30_000;
+
+/**
+ * Given the value of an event on `/device-state/…`, returns the wall time until which the device may reconnect before
+ * it counts as missing. Returns `undefined` unless its node has disconnected it in order to stop or to move clients.
+ */
+export function findReconnectDeadlineMs(deviceState: unknown): number | undefined {
+  if (readField(deviceState, 'reason') !== 'stopping') return undefined;
+  const sinceMs = readField(deviceState, 'sinceMs');
+  return typeof sinceMs === 'number' ? sinceMs + reconnectGraceMs : undefined;
+}
