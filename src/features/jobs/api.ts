@@ -47,7 +47,7 @@ export interface ActiveJobRun<Input = unknown> extends JobRun<Input> {
 }
 
 /**
- * An attempt that this node runs on behalf of a worker in another process. Both methods abort `signal`, and the handler
+ * An attempt that this node runs on behalf of a worker in another process. Its methods abort `signal`, and the handler
  * must then return.
  */
 export interface ProxyRun extends ActiveJobRun {
@@ -55,6 +55,11 @@ export interface ProxyRun extends ActiveJobRun {
   handBack(): void;
   /** Reports that the worker is gone. This counts towards `takeoversMax`, and not as a failed attempt. */
   lose(): void;
+  /**
+   * Leaves the attempt to its worker, because this node stops. The run is stored with a lease, which `holder` can renew
+   * and end through any node. `options` are those of the job's definition.
+   */
+  detach(lease: { readonly holder: string; readonly leaseMs: number; readonly options: object }): void;
   /** Resolves after the handler has returned, with whether its outcome was stored. Never rejects. */
   readonly ended: Promise<boolean>;
 }

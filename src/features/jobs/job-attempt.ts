@@ -18,11 +18,11 @@ import { onAbort, unlessAborted } from '../../base/abort-listener.js';
 import { thrownToFields } from '../../base/handler-bugs.js';
 import { ClusterError } from '../../base/errors.js';
 import { endsInTime } from '../../base/time/waiting.js';
-import type { ActiveJobRun } from './api.js';
+import type { ActiveJobRun, ProxyRun } from './api.js';
 import type { RegistryCondition } from '../../state/registry/api/registry-backend.js';
 import type { RegistrySession } from '../../state/registry/api.js';
 import type { JobContext } from './job-context.js';
-import { countLosses, type EndedRecord, type RunChange, type RunRecord } from './machine/run-records.js';
+import { countLosses, type EndedRecord, type RunChange, type RunRecord, withLease } from './machine/run-records.js';
 import { retryDelayMs } from '../../base/time/backoff.js';
 import { headToRun } from './job-records.js';
 import type { RunHead } from './machine/job-queue.js';
@@ -61,6 +61,8 @@ export interface ClaimedRun {
    * is gone.
    */
   readonly settle: (change: RunChange) => Promise<boolean>;
+  /** True if the attempt has run elsewhere under a lease, and only its outcome remains to be stored. */
+  readonly isContinued?: boolean;
 }
 
 type Outcome = RunRecord | EndedRecord;
@@ -89,8 +91,8 @@ export class JobAttempt {
   /** The record of the claimed run, with the latest progress. */
   #record: RunRecord;
   /**
-   * The record to store if a proxy has abandoned the run: by `handBack` if its process never received the run, or by
-   * `lose` if that process is gone.
+   * The record to store if a proxy has abandoned the run: by `handBack` if its process never received the run, by
+   * `lose` if that process is gone, or by `detach` if it continues without this node.
    */
   #abandonedRecord: RunRecord | undefined;
   /**
@@ -143,7 +145,7 @@ export class JobAttempt {
     // The record already counts this attempt as a loss.
     const losses = countLosses(this.#record) - 1;
     if (losses > settings.takeoversMax) return this.#fail(`the run lost its node ${losses} times; see takeoversMax`);
-    const endIsolation = this.#beginIsolation(losses);
+    const endIsolation = this.#claim.isContinued === true ? undefined : this.#beginIsolation(losses);
     const timeout = this.#startTimeout();
     // `runOutside` keeps the handler from inheriting the async context of whatever triggered the claim.
     const handlerSettled = Promise.allSettled([runOutside(() => this.#callHandler())]);
@@ -193,10 +195,7 @@ export class JobAttempt {
     const { clock, settings } = this.#job;
     const { timeoutMs } = settings;
     if (timeoutMs === undefined) return undefined;
-    const error = new ClusterError(
-      'deadline-exceeded',
-      `the attempt has not ended within ${timeoutMs} ms; see timeout`,
-    );
+    const error = createTimeoutError(timeoutMs);
     return { error, cancel: clock.setTimer(after(clock.now(), timeoutMs), () => this.#abort.abort(error)) };
   }
 
@@ -214,7 +213,9 @@ export class JobAttempt {
     this.#isInputAccepted = true;
     const isHeld = (): boolean => this.#isHeld;
     const { condition } = this.#claim;
-    const controls = {
+    const sinceMs = clock.wallMs();
+    const controls: Omit<ProxyRun, keyof ActiveJobRun> = {
+      detach: (lease) => this.#detach(lease, sinceMs),
       handBack: () => this.#abandon(this.#unattemptedRecord),
       // No count changes, so the attempt remains counted as a loss.
       lose: () => this.#abandon(this.#toWaitingRecord({})),
@@ -307,6 +308,17 @@ export class JobAttempt {
     return { id, attempt, node, endedAtMs: clock.wallMs(), ...outcome };
   }
 
+  /**
+   * Stores the run with a lease. That counts as a handover, because the worker may find no node in time. Its first
+   * report takes the handover back, so that a later crash of the worker counts as a loss.
+   */
+  #detach(terms: Parameters<ProxyRun['detach']>[0], sinceMs: number): void {
+    const { nodeName: node, clock } = this.#job;
+    const { handovers } = this.#record;
+    const record = this.#toWaitingRecord({ handovers: handovers + 1 });
+    this.#abandon(withLease(record, { ...terms, node, sinceMs, handovers }, clock.wallMs()));
+  }
+
   #abandon(record: RunRecord): void {
     if (!this.#isHeld) return;
     this.#abandonedRecord = record;
@@ -370,6 +382,10 @@ export class JobAttempt {
     const { metrics, name: job } = this.#job;
     jobMetrics.attempts.in(metrics, { job, outcome }).add(1);
   }
+}
+
+export function createTimeoutError(timeoutMs: number): ClusterError {
+  return new ClusterError('deadline-exceeded', `the attempt has not ended within ${timeoutMs} ms; see timeout`);
 }
 
 function errorToText(error: unknown): string {

@@ -10,7 +10,14 @@ import type { RegistryWrite } from '../../state/registry/api/registry-backend.js
 import { nameToPath } from '../../state/registry/api/registry-checks.js';
 import { readJobValue, showJobValue } from './job-values.js';
 import { isEndedState, type RunHead } from './machine/job-queue.js';
-import { type EndedRecord, findEnded, findRun, recordToText, type RunRecord } from './machine/run-records.js';
+import {
+  type EndedRecord,
+  findEnded,
+  findLease,
+  findRun,
+  recordToText,
+  type RunRecord,
+} from './machine/run-records.js';
 
 /** The registry path below which all jobs have their keys. */
 export const jobsRoot = '/jobs';
@@ -126,7 +133,10 @@ export function requireKnownFormat<T>(path: string, record: T | undefined): T {
 
 /** Converts a run to its public form. */
 export function headToInfo(head: RunHead): JobInfo {
-  return isEndedState(head.state) ? endedToInfo(headToEnded(head)) : runToInfo(headToRun(head), head.claim?.node);
+  if (isEndedState(head.state)) return endedToInfo(headToEnded(head));
+  const run = headToRun(head);
+  const lease = findLease(run);
+  return lease === undefined ? runToInfo(run, head.claim?.node) : runToInfo({ ...run, dueAtMs: undefined }, lease.node);
 }
 
 function runToInfo(

@@ -38,6 +38,7 @@ import { readBoards } from './registry/registry-runs.js';
 import type { QueueLeaders } from './stream/queue-leaders.js';
 import { resolveJobSettings } from './job-settings.js';
 import { JobWorker } from './job-worker.js';
+import { findHeldLease, LeasedRun } from './leased-run.js';
 import { listFields, priorityMax, timeFields, waitFields } from './options.js';
 import { RunIsolation } from './machine/probation.js';
 import { toReceived } from '../../io/codec/data-codec.js';
@@ -108,6 +109,15 @@ export class NodeJobs implements Jobs {
       handler: (run, controls) => handler(Object.assign(run, controls)),
     });
     return { stop: () => worker.stop(), setConcurrency: (concurrency) => worker.setConcurrency(concurrency) };
+  }
+
+  /** Finds a run that a proxy has left to `holder` with `detach`, unless that lease has ended. */
+  async findLeasedRun(name: string, id: string, holder: string): Promise<LeasedRun | undefined> {
+    const found = findHeldLease(await findRunById(this.#storeOf(name), id), holder);
+    if (found === undefined) return undefined;
+    const workerFields = { workerName: this.#deps.nodeName, isolation: this.#runIsolation };
+    const context = { ...this.#toContext(name, found.lease.options), ...workerFields };
+    return new LeasedRun(context, found, await this.#deps.registry.session());
   }
 
   async start(job: Job, run: JobStart): Promise<boolean> {
@@ -297,27 +307,30 @@ export class NodeJobs implements Jobs {
     options: JobOptions,
     workerFields: Pick<JobContext, 'workerName' | 'isolation' | 'handler'>,
   ): JobWorker {
+    const context = { ...this.#toContext(job, options), ...workerFields };
+    const key = `${context.workerName}/${context.name}`;
+    if (this.#workers.has(key)) {
+      throw new ClusterError('in-use', `this node has defined the job ${context.name} already`);
+    }
+    // `runOutside` keeps the worker from inheriting the async context of the caller.
+    const worker = runOutside(() => new JobWorker(context, () => this.#workers.delete(key)));
+    this.#workers.set(key, worker);
+    return worker;
+  }
+
+  #toContext(job: Job, options: JobOptions): Omit<JobContext, 'workerName' | 'isolation' | 'handler'> {
     const contract = toContract(job);
     const settings = resolveJobSettings(options, this.#deps.clock.wallMs());
-    const key = `${workerFields.workerName}/${contract.name}`;
-    if (this.#workers.has(key)) {
-      throw new ClusterError('in-use', `this node has defined the job ${contract.name} already`);
-    }
     const store = this.#storeOf(job);
-    const context = {
+    return {
       ...this.#deps,
       ...contract,
-      ...workerFields,
       store,
       warnings: this.#warnings,
       paths: store.paths,
       settings,
       concurrency: settings.concurrency,
     };
-    // `runOutside` keeps the worker from inheriting the async context of the caller.
-    const worker = runOutside(() => new JobWorker(context, () => this.#workers.delete(key)));
-    this.#workers.set(key, worker);
-    return worker;
   }
 
   #storeOf(job: Job): JobStore {

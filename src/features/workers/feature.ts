@@ -16,6 +16,7 @@ export const workers: Feature<NodeWorkers, WorkersApi, unknown> = defineFeature(
   operations: () => import('./operations.js'),
   api: (host): WorkersApi => ({
     take: async (take, request) => (await host.use(workers)).take(take, request),
+    settleLeasedRun: async (entry, user) => (await host.use(workers)).settleLeasedRun(entry, user),
     members: () => host.members(),
   }),
 });

@@ -10,7 +10,7 @@ import { defineOperation } from '../../host/operations/operation.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import type { SettledTask } from './api.js';
 import { type SettleEntry, settleFields, takeFields } from './options.js';
-import { workersContract, workersRef } from './wires.js';
+import { type NodeStatus, workersContract, workersRef } from './wires.js';
 import { readWorkId, requireWork } from './work-permissions.js';
 
 const workerMethods = wiresOf(workersContract);
@@ -92,14 +92,37 @@ function readEntry(entry: SettleEntry): SettleEntry {
 }
 
 /**
- * Sends entries to the node of their tasks. If that fails, a task is `lost` when the node is gone or has restarted (a
- * higher `epoch`), and otherwise the worker must `retry`.
+ * Sends entries to the node of their tasks. If that node has stopped, this one applies them to the leases that it has
+ * stored.
  */
 async function forward(
   node: string,
+  entries: readonly SettleEntry[],
+  request: OperationRequest,
+): Promise<readonly SettledTask[]> {
+  const statuses = await callNode(node, entries, request);
+  return Promise.all(
+    statuses.map(async ({ hasStopped, ...status }, index): Promise<SettledTask> => {
+      const entry = entries[index];
+      if (hasStopped !== true || entry === undefined || readWorkId(entry.id).run === undefined) return status;
+      try {
+        return (await request.api(workersRef).settleLeasedRun(entry, request.caller.name)) ?? status;
+      } catch (error) {
+        return { id: entry.id, status: 'retry', error: errorText(error) };
+      }
+    }),
+  );
+}
+
+/**
+ * If the call fails, the node may have stopped. A task is then `lost` when the node is gone or has restarted (a higher
+ * `epoch`), and otherwise the worker must `retry`.
+ */
+async function callNode(
+  node: string,
   tasks: readonly SettleEntry[],
   { api, invoke, caller }: OperationRequest,
-): Promise<readonly SettledTask[]> {
+): Promise<readonly NodeStatus[]> {
   try {
     return await invoke(workerMethods.settle, { user: caller.name, tasks }, { node, timeoutMs: forwardTimeoutMs });
   } catch (error) {
@@ -107,8 +130,8 @@ async function forward(
     const owner = members.find(({ name, status }) => name === node && (status === 'alive' || status === 'suspect'));
     return tasks.map(({ id }) =>
       owner === undefined || owner.epoch > readWorkId(id).epoch
-        ? { id, status: 'lost' }
-        : { id, status: 'retry', error: errorText(error) },
+        ? { id, status: 'lost', hasStopped: true }
+        : { id, status: 'retry', error: errorText(error), hasStopped: true },
     );
   }
 }

@@ -8,9 +8,10 @@ import { usageOf } from '../../host/node-usage.js';
 import { Live } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
 import type { SettledTask, WorkTask } from './api.js';
+import { settleLeasedRun } from './leased-runs.js';
 import type { SettleEntry, Take } from './options.js';
 import { PendingOutcomes } from './pending-outcomes.js';
-import { workersContract } from './wires.js';
+import { type NodeStatus, workersContract } from './wires.js';
 import { readWorkId, toWorkName } from './work-permissions.js';
 import { prepareSource, type WorkSource } from './work-sources.js';
 import { WorkerSession } from './worker-session.js';
@@ -41,6 +42,8 @@ export class NodeWorkers {
   readonly #pending: PendingOutcomes;
   #lastWorkerNumber = 0;
   #draining: Promise<unknown> | undefined;
+  /** True once `stop` has left the leased tasks to their sources. */
+  #hasDetached = false;
 
   constructor(host: FeatureHost) {
     this.#host = host;
@@ -94,6 +97,10 @@ export class NodeWorkers {
     return new Live((send, end) => session.run(send, end), { hasOwnLimit: true });
   }
 
+  settleLeasedRun(entry: SettleEntry, user: string): Promise<SettledTask | undefined> {
+    return settleLeasedRun(this.#host, this.#pending, entry, user);
+  }
+
   /** Ends the responses, and waits until the workers have settled their tasks. */
   async drain(): Promise<void> {
     for (const session of this.#sessions.values()) session.drain();
@@ -102,14 +109,22 @@ export class NodeWorkers {
 
   async stop(): Promise<void> {
     await this.drain();
-    for (const session of this.#sessions.values()) session.abort(new ClusterError('stopped', 'the node has stopped'));
+    this.#hasDetached = true;
+    for (const session of this.#sessions.values()) session.detach();
     await this.#whenEmpty(storeTimeoutMs);
   }
 
-  async #settleEntry(entry: SettleEntry, user: string): Promise<SettledTask> {
+  async #settleEntry(entry: SettleEntry, user: string): Promise<NodeStatus> {
     // A repeated outcome gets the status of the first one. `working` marks a lease renewal, which is not an outcome.
     if (entry.working !== true && this.#pending.has(entry.id)) return this.#pending.statusOf(entry.id, user);
-    return this.#sessions.get(readWorkId(entry.id).worker)?.settle(entry, user) ?? { id: entry.id, status: 'lost' };
+    const { id } = entry;
+    const { epoch, worker, run } = readWorkId(id);
+    const session = epoch === this.#host.epoch ? this.#sessions.get(worker) : undefined;
+    if (run === undefined || (epoch === this.#host.epoch && !this.#hasDetached)) {
+      return session?.settle(entry, user) ?? { id, status: 'lost' };
+    }
+    // A detached session remains until the leases of its runs are stored.
+    return session === undefined ? { id, status: 'lost', hasStopped: true } : { id, status: 'retry' };
   }
 
   async #remove(worker: number, source: WorkSource): Promise<void> {

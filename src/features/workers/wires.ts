@@ -9,17 +9,25 @@ import type { OperationRequest } from '../../host/operations/operation-request.j
 import type { SettledTask, WorkTask } from './api.js';
 import type { SettleEntry, Take } from './options.js';
 
+/** A node's response to an entry. */
+export interface NodeStatus extends SettledTask {
+  /** Set if the node may have stopped since it sent the task. `status` then counts only if no lease is stored. */
+  readonly hasStopped?: true;
+}
+
 /** The service through which other nodes forward `settle`. Every node that has had a worker provides it. */
 export const workersContract = defineService('scalebus.workers', {
   version: '1.0.0',
   methods: {
-    settle: call<{ readonly user: string; readonly tasks: readonly SettleEntry[] }, readonly SettledTask[]>(),
+    settle: call<{ readonly user: string; readonly tasks: readonly SettleEntry[] }, readonly NodeStatus[]>(),
   },
 });
 
 /** The part of a node that the operations use. */
 export interface WorkersApi extends Pick<FeatureHost, 'members'> {
   take(take: Take, request: OperationRequest): Promise<Live<WorkTask>>;
+  /** Applies an entry to a run whose node has stopped. Resolves with `undefined` if its lease is not stored. */
+  settleLeasedRun(entry: SettleEntry, user: string): Promise<SettledTask | undefined>;
 }
 
 /** Reference to this feature, for use in its own files. */

@@ -7,6 +7,7 @@ import { limitPatterns } from '../../cluster/access/pattern-size.js';
 import { isRecord } from '../../config/field-errors.js';
 import { toCamelCase } from '../../config/similar-names.js';
 import { ClusterError, readField } from '../../base/errors.js';
+import { bytesToText, textToBytes } from '../../base/text.js';
 import { parsePattern } from '../../base/topic.js';
 import type { PermissionHolder } from '../../host/operations/operation-request.js';
 import type { Take } from './options.js';
@@ -40,19 +41,39 @@ export interface WorkId extends WorkName {
   readonly worker: number;
 }
 
-/** Builds the id of a task. Tasks are numbered from 1. The id with the number 0 identifies the worker itself. */
-export function writeWorkId({ node, epoch, worker, right: permission, name }: WorkId, task: number): string {
-  return [node, epoch, worker, task, permission, name].join('/');
+/** The contents of the id of one task. */
+export interface TaskId extends WorkId {
+  /** Tasks are numbered from 1, in the order in which they are sent. The number 0 identifies the worker itself. */
+  readonly task: number;
+  /** For a job: the id of the run, by which another node finds it after this one has stopped. */
+  readonly run?: string | undefined;
+}
+
+/**
+ * Builds the id of a task. Nodes of 0.3.0 must be able to forward it, and accept only digits where its number is. The
+ * id of a run therefore precedes the number as `0`, three digits for each byte, and `999`.
+ */
+export function writeWorkId({ node, epoch, worker, right, name }: WorkId, task: number, run?: string): string {
+  const digits = Array.from(textToBytes(run ?? ''), (byte) => String(byte).padStart(3, '0')).join('');
+  return [node, epoch, worker, digits === '' ? task : `0${digits}999${task}`, right, name].join('/');
 }
 
 /** Parses the id of a task. Throws `invalid-value`. */
-export function readWorkId(id: string): WorkId {
-  const [, node, epoch, worker, permissionName, name] = /^([^/]+)\/(\d+)\/(\d+)\/\d+\/(\w+)\/(.+)$/s.exec(id) ?? [];
-  const permission = workKinds.find((kind) => kind.right === permissionName)?.right;
-  if (node === undefined || permission === undefined || name === undefined) {
+export function readWorkId(id: string): TaskId {
+  const [, node, epoch, worker, digits, task, permissionName, name] =
+    /^([^/]+)\/(\d+)\/(\d+)\/(?:0((?:[0-2]\d\d)+)999)?(\d+)\/(\w+)\/(.+)$/s.exec(id) ?? [];
+  const right = workKinds.find((kind) => kind.right === permissionName)?.right;
+  if (node === undefined || right === undefined || name === undefined) {
     throw new ClusterError('invalid-value', `${JSON.stringify(id)} is not the id of a task`, { ran: false });
   }
-  return { node, epoch: Number(epoch), worker: Number(worker), right: permission, name };
+  const bytes = right === 'work' ? digits?.match(/.../g) : undefined;
+  const run = bytes ? bytesToText(Uint8Array.from(bytes, Number)) : undefined;
+  return { node, epoch: Number(epoch), worker: Number(worker), task: Number(task), run, right, name };
+}
+
+/** The name under which the lease of a task is stored. It includes the account, because no other may settle the task. */
+export function toLeaseHolder(id: string, user: string): string {
+  return JSON.stringify([user, id]);
 }
 
 /** Throws `invalid-options` unless the request names exactly one source of work. */

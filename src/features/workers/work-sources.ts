@@ -78,7 +78,8 @@ export async function prepareSource(parts: SourceDeps): Promise<Attach> {
   return (session) => (permission === 'provide' ? registerService : joinGroup)(parts, session);
 }
 
-async function prepareJob({ host, take: { options = {} }, id }: SourceDeps): Promise<Attach> {
+async function prepareJob({ host, take, id }: SourceDeps): Promise<Attach> {
+  const { options = {}, leaseMs } = take;
   if (host.rpc.instances('scalebus.jobs').length === 0) {
     throw new ClusterError('unavailable', 'no node offers jobs: start one with --registry', { ran: false });
   }
@@ -98,9 +99,8 @@ async function prepareJob({ host, take: { options = {} }, id }: SourceDeps): Pro
       // `handBack` returns the run to the queue. `lose` reports that its worker is gone. Neither counts as a failed
       // attempt.
       if (outcome.kind === 'returned') return run.handBack();
-      // A run stores only the error's message, which the code would clutter.
-      if (outcome.kind === 'failed') throw new Error(withoutCode(outcome.error.message));
-      return outcome.kind === 'lost' ? run.lose() : toResult(outcome);
+      if (outcome.kind === 'detached') return run.detach({ holder: outcome.holder, leaseMs, options });
+      return outcome.kind === 'lost' ? run.lose() : toRunResult(outcome);
     });
     return {
       setCapacity: (count) => job.setConcurrency(count),
@@ -108,6 +108,13 @@ async function prepareJob({ host, take: { options = {} }, id }: SourceDeps): Pro
       stop: () => job.stop(),
     };
   };
+}
+
+/** Returns or throws what the handler of a job would for this outcome. */
+export function toRunResult(outcome: Outcome): unknown {
+  // A run stores only the error's message, which the code would clutter.
+  if (outcome.kind === 'failed') throw new Error(withoutCode(outcome.error.message));
+  return toResult(outcome);
 }
 
 async function prepareConsumer({ host, take }: SourceDeps): Promise<Attach> {
@@ -132,10 +139,11 @@ async function prepareConsumer({ host, take }: SourceDeps): Promise<Attach> {
       });
     }
     try {
-      // If the worker never saw the event, `release(false)` hands it back to the consumer without counting an attempt,
-      // and returns a promise. Otherwise `release(true)` only stops extending `ackWait` and returns `undefined`, so the
-      // event is then acknowledged (`done`) or scheduled for a retry (`later`).
-      await (release(outcome.kind !== 'returned') ?? (outcome.kind === 'done' ? event.done() : event.later()));
+      // If the worker never saw the event, or this node stops, `release(false)` hands it back to the consumer without
+      // counting an attempt, and returns a promise. Otherwise `release(true)` only stops extending `ackWait` and returns
+      // `undefined`, so the event is then acknowledged (`done`) or scheduled for a retry (`later`).
+      const isTaken = outcome.kind !== 'returned' && outcome.kind !== 'detached';
+      await (release(isTaken) ?? (outcome.kind === 'done' ? event.done() : event.later()));
       resolveStored?.(true);
     } catch (error) {
       resolveStored?.(false);

@@ -2,7 +2,10 @@ import { declareCounter } from '../../io/metrics/declared-metric.js';
 
 /** The metrics of workers. */
 export const workerMetrics = {
-  /** The outcome is `done`, `failed`, `lost` (the lease ended), `cancelled` or `returned` (no worker saw it). */
+  /**
+   * The outcome is `done`, `failed`, `lost` (the lease ended), `cancelled`, `returned` (no worker saw it) or `detached`
+   * (the node stopped).
+   */
   tasks: declareCounter<'outcome'>('scalebus_worker_tasks_total', 'Tasks of HTTP workers that ended on this node'),
   /** An event or call is dropped if its worker's queue is full, or if the worker has left and no other one takes it. */
   dropped: declareCounter(

@@ -16,7 +16,7 @@ import type { Metrics } from '../../io/metrics/api.js';
 import type { SettledTask, WorkTask } from './api.js';
 import type { SettleEntry, Take } from './options.js';
 import type { PendingOutcomes } from './pending-outcomes.js';
-import { type WorkId, writeWorkId } from './work-permissions.js';
+import { toLeaseHolder, type WorkId, writeWorkId } from './work-permissions.js';
 import { workerMetrics } from './worker-metrics.js';
 
 /** A task that a source offers to a worker. */
@@ -33,11 +33,13 @@ export interface Offer {
  * How a task ended.
  * - `done`, `failed`: the worker reported a result or an error. A task that cannot be encoded also fails.
  * - `lost`: the lease expired or the session was aborted. The worker may have begun the task.
+ * - `detached`: the node stops while the worker holds the task. `holder` names the worker's lease.
  * - `returned`: the task was never sent, so the worker has certainly not begun it.
  * - `cancelled`: the source no longer needs the outcome.
  */
 export type Outcome =
   | { readonly kind: 'done'; readonly result: unknown }
+  | { readonly kind: 'detached'; readonly error: ClusterError; readonly holder: string }
   | { readonly kind: 'failed' | 'lost' | 'returned' | 'cancelled'; readonly error: ClusterError };
 
 export interface SessionParts {
@@ -215,6 +217,15 @@ export class WorkerSession {
     for (const task of this.#leased.values()) this.#endLease(task, { kind: 'lost', error });
   }
 
+  /** Ends the response, and leaves the leased tasks to their sources, because the node stops. */
+  detach(): void {
+    const error = new ClusterError('stopped', 'the node has stopped');
+    this.close(error);
+    for (const task of this.#leased.values()) {
+      this.#endLease(task, { kind: 'detached', error, holder: toLeaseHolder(task.id, this.#parts.user) });
+    }
+  }
+
   async #offer(offer: Offer): Promise<Outcome> {
     if (this.#waiting.size >= waitingTasksMax) {
       return { kind: 'returned', error: new ClusterError('overloaded', 'too many tasks wait for the worker') };
@@ -223,7 +234,7 @@ export class WorkerSession {
     if (release === undefined) return createReturnedOutcome();
     let unlisten: (() => void) | undefined;
     const outcome = await new Promise<Outcome>((resolve) => {
-      const id = writeWorkId(this.#parts.id, (this.#offerCount += 1));
+      const id = writeWorkId(this.#parts.id, (this.#offerCount += 1), offer.task.run);
       const end = (taskOutcome: Outcome): void => {
         this.#waiting.delete(task);
         resolve(taskOutcome);
@@ -335,7 +346,7 @@ function createReturnedOutcome(): Outcome {
   return { kind: 'returned', error: new ClusterError('unavailable', 'the worker has left') };
 }
 
-function entryToOutcome({ result, error, code, details }: SettleEntry): Outcome {
+export function entryToOutcome({ result, error, code, details }: SettleEntry): Outcome {
   if (error === undefined) return { kind: 'done', result };
   return { kind: 'failed', error: new ClusterError(code ?? 'remote', error.slice(0, 1000), { details }) };
 }

@@ -28,20 +28,27 @@ export interface Taken {
 export class WorkerSite extends Plant {
   user = 'all';
   readonly #apps = new Map<string, ConsoleApp>();
+  #optionsOf: (name: string) => NodeOptions = () => ({});
 
   static async open(hasDisks: boolean, options: NodeOptions = {}): Promise<WorkerSite> {
     const site = new WorkerSite(1, ['a', 'b', 'c']);
-    for (const name of ['a', 'b', 'c']) {
-      const node = await site.add(name, {
-        ...options,
-        accounts: { all, narrow },
-        ...((name === 'a' || hasDisks) && { data: 'data' }),
-        ...(hasDisks && { copies: 3 as const }),
-      });
-      site.#apps.set(name, (await settleLoading(site.simulator, openConsole(node, {}))).app);
-    }
-    await site.pass(1000);
+    site.#optionsOf = (name) => ({
+      ...options,
+      accounts: { all, narrow },
+      ...((name === 'a' || hasDisks) && { data: 'data' }),
+      ...(hasDisks && { copies: 3 as const }),
+    });
+    await site.startNodes('a', 'b', 'c');
     return site;
+  }
+
+  /** Starts nodes with their consoles. */
+  async startNodes(...names: readonly string[]): Promise<void> {
+    for (const name of names) {
+      const node = await this.add(name, this.#optionsOf(name));
+      this.#apps.set(name, (await settleLoading(this.simulator, openConsole(node, {}))).app);
+    }
+    await this.pass(1000);
   }
 
   async take(body: object, at = 'b'): Promise<Taken> {

@@ -240,7 +240,7 @@ describe('workers over HTTP', function suite() {
       await site.settle(stopped);
       const other = await site.take({ ...consumer, concurrency: 2 }, 'c');
       await site.pass(2000);
-      assert.equal(seen(other), 'b#2');
+      assert.equal(seen(other), 'b#1');
     });
 
     it('receive retry until their node is known to be dead', async () => {

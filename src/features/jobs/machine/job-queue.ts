@@ -1,6 +1,13 @@
 import type { JobListState } from '../job-states.js';
 import { HeadTable, type RunHead } from './head-table.js';
-import { countLosses, type EndedRecord, isEndedRecord, type RunRecord, scheduledKey } from './run-records.js';
+import {
+  countLosses,
+  type EndedRecord,
+  findLease,
+  isEndedRecord,
+  type RunRecord,
+  scheduledKey,
+} from './run-records.js';
 import { SortedList } from './sorted-list.js';
 
 export type { Claim, RunHead } from './head-table.js';
@@ -38,7 +45,9 @@ export function toHead(
     return { key: queueKey, state, version, order, priority: 0, atMs, attempt, losses: 0, claim, size, body };
   }
   const { dueAtMs: atMs, priority = 0 } = record;
-  const state = atMs === undefined ? (claim === undefined ? 'waiting' : 'running') : 'delayed';
+  // A run under a lease has no claim, and becomes due like a delayed one if its worker stops renewing the lease.
+  const isRunning = atMs === undefined ? claim !== undefined : findLease(record) !== undefined;
+  const state = isRunning ? 'running' : atMs === undefined ? 'waiting' : 'delayed';
   return { key, state, version, order, priority, atMs, attempt, losses: countLosses(record), claim, size, body };
 }
 

@@ -41,6 +41,48 @@ export interface RunRecord {
   readonly progress?: unknown;
   /** Orders the runs that were started in the same registry commit. Not validated when the record is parsed. */
   readonly index?: unknown;
+  /** A `RunLease`, which `findLease` validates. */
+  readonly lease?: unknown;
+}
+
+/**
+ * Lets a worker in another process continue its attempt after the node that claimed the run has stopped. The run has no
+ * claim then. Its `dueAtMs` is the end of the lease, so all releases leave it alone until that time, and then repeat it.
+ */
+export interface RunLease {
+  /** Identifies the worker and its attempt. */
+  readonly holder: string;
+  /** The time that the worker has for each renewal. */
+  readonly leaseMs: number;
+  /** The options with which the worker has defined the job. */
+  readonly options: object;
+  /** The node that claimed the run. */
+  readonly node: string;
+  /** When the attempt began. */
+  readonly sinceMs: number;
+  /** The run's `handovers` during the claim. */
+  readonly handovers: number;
+}
+
+/** Added to each stored lease, for clocks that differ and for a renewal that has to wait for a new leader. */
+const leaseMarginMs = 5000;
+
+/** Returns the record with a lease that begins or is renewed now. */
+export function withLease(record: RunRecord, lease: RunLease, nowMs: number): RunRecord {
+  const dueAtMs = Math.ceil(nowMs + lease.leaseMs + leaseMarginMs);
+  return { ...record, dueAtMs, lease: { ...lease, untilMs: dueAtMs } };
+}
+
+/**
+ * Returns the lease of a run, unless it has ended. The field outlasts the lease, because the end of a delay only
+ * removes `dueAtMs`. It therefore counts only while it names the same time.
+ */
+export function findLease({ lease, dueAtMs }: RunRecord): RunLease | undefined {
+  if (lease === undefined || dueAtMs === undefined) return undefined;
+  const { untilMs, holder, leaseMs, options, node, sinceMs, handovers }: Fields = Object(lease);
+  if (untilMs !== dueAtMs || typeof holder !== 'string' || typeof node !== 'string') return undefined;
+  if (typeof leaseMs !== 'number' || typeof sinceMs !== 'number' || typeof handovers !== 'number') return undefined;
+  return { holder, leaseMs, options: Object(options), node, sinceMs, handovers };
 }
 
 /** The record of a run that has ended. */
