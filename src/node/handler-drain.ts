@@ -1,5 +1,5 @@
 import type { BusDrain } from '../cluster/bus/cluster/bus-drain.js';
-import type { CallDrain, OpenStream } from '../cluster/rpc/serving/call-drain.js';
+import type { CallDrain, DrainedCall, OpenStream } from '../cluster/rpc/serving/call-drain.js';
 import { after, type Clock } from '../base/clock.js';
 import { Listeners, type Unlisten } from '../base/listeners.js';
 import type { Logger } from '../base/logger.js';
@@ -48,7 +48,8 @@ interface DrainedFeatures {
  *
  * All waits for handlers share one time budget, the option `drain`, of which `leftMs` remains. Streams without a
  * deadline have a separate budget of the same length, which starts in `begin` (see `StreamDrain`). Work that may never
- * end gets only a short grace period.
+ * end gets only a short grace period. If `drain` is not set, the calls that were running when the node withdrew may
+ * outlast the budget, because their callers still wait for them.
  */
 export class HandlerDrain {
   readonly #clock: Clock;
@@ -58,6 +59,7 @@ export class HandlerDrain {
   readonly #listen = (check: () => void): Unlisten => this.#progressListeners.add(check);
   readonly #logger: Logger;
   readonly #idleMs: number;
+  readonly #callDrainMs: number;
   readonly #drained = new AbortController();
   /** The end of the grace period of each lock that was granted during the stop and is still held. */
   readonly #locksGrantedDuringStop = new Set<{ readonly graceEndsAt: number }>();
@@ -71,10 +73,11 @@ export class HandlerDrain {
   /** Number of distributed locks that the application holds. */
   #heldLockCount = 0;
 
-  constructor(clock: Clock, logger: Logger, { drainMs, drainIdleMs }: ResolvedCoreOptions) {
+  constructor(clock: Clock, logger: Logger, { drainMs, drainIdleMs, callDrainMs }: ResolvedCoreOptions) {
     this.#logger = logger;
     this.#clock = clock;
     this.#leftMs = drainMs;
+    this.#callDrainMs = callDrainMs;
     this.#graceMs = Math.min(graceMsMax, drainMs / 2);
     this.#idleMs = drainIdleMs ?? this.#graceMs;
   }
@@ -132,7 +135,8 @@ export class HandlerDrain {
     this.#workSources = { calls, events, consumers };
     for (const consumer of consumers.all) consumer.drain();
     const featuresDrained = features.drain();
-    const graceEndsAt = after(clock.now(), this.#graceMs);
+    const begunAt = clock.now();
+    const graceEndsAt = after(begunAt, this.#graceMs);
     const limits = { drainMs: this.#leftMs, idleMs: this.#idleMs };
     const streams = new StreamDrain({ clock, logger: this.#logger }, limits, () => [
       ...calls.list().filter(({ isOpenEnded }) => isOpenEnded),
@@ -141,11 +145,12 @@ export class HandlerDrain {
     this.#streams = streams;
     // End only remote streams, because a running handler may be reading a local one.
     const cancelTimer = every(clock, idleCheckMs, () => streams.endIdle(isRemote));
+    let alreadyRunning: readonly DrainedCall[] = [];
     try {
       await this.#chargeToBudget(withdrawMsMax, (ms) => Promise.all([calls.withdraw(ms), events.withdraw(ms)]));
       // Wait only for work that has already started, because the gateways and timers of this node may keep its handlers
       // busy indefinitely. Open-ended (streaming) calls may never finish, so they are handled separately below.
-      const alreadyRunning = calls.list().filter(({ isOpenEnded }) => !isOpenEnded);
+      alreadyRunning = calls.list().filter(({ isOpenEnded }) => !isOpenEnded);
       await this.#waitUntil(
         () =>
           !alreadyRunning.some(({ isLive }) => isLive) &&
@@ -165,6 +170,21 @@ export class HandlerDrain {
     await this.#awaitStreams(isRemote);
     await this.#closeStreams(isRemote);
     await this.#waitUntil(() => this.#heldLockCount === 0, graceEndsAt - clock.now());
+    // This comes after the handover, so that the objects have moved even if a process manager kills the node meanwhile.
+    await this.#awaitCalls(alreadyRunning, begunAt, calls.timeoutMs);
+  }
+
+  /**
+   * Waits for calls that have outlasted the budget, until `callDrainMs` after `begunAt`. A call ends at its deadline by
+   * itself. One without a deadline, such as that of an RSocket client, is awaited for the default timeout.
+   */
+  async #awaitCalls(calls: readonly DrainedCall[], begunAt: number, timeoutMs: number): Promise<void> {
+    for (const call of calls) {
+      if (!call.isLive) continue;
+      const limitMs = Math.min(this.#callDrainMs, call.deadlineAt === Infinity ? timeoutMs : Infinity);
+      const leftMs = begunAt + limitMs - this.#clock.now();
+      if (leftMs > 0) await waitUntil(this.#clock, leftMs, () => !call.isLive, this.#listen);
+    }
   }
 
   /** Waits briefly for the events and calls that the last handlers sent to their own node. */

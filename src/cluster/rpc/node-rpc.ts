@@ -382,6 +382,7 @@ export class NodeRpc implements RpcManager, Startable {
     this.#onProgress = onProgress;
     return {
       withdraw: (timeoutMs) => this.#withdrawFromPeers(timeoutMs),
+      timeoutMs: this.#options.timeoutMs,
       countLate: () => this.#lingeringHandlerCount,
       list: () => this.#serving.activeCalls.all().filter(({ service }) => !isSystemService(service)),
     };

@@ -13,7 +13,11 @@ const fromOne = { min: 1, max: Number.MAX_SAFE_INTEGER };
 const pauseRange = { min: 0, hasFractions: true };
 
 const retryFields = fields({
-  /** Number of attempts, including the first. 1 disables retries. @defaultValue 4 */
+  /**
+   * Number of attempts, including the first. 1 disables retries. If it is set, a call is also retried while no instance
+   * exists, so that it can wait for one to restart.
+   * @defaultValue 4
+   */
   attempts: number(fromOne),
   /** Delay before the first retry. It doubles with each retry. @defaultValue 20ms */
   backoffMs: duration(pauseRange),
@@ -118,10 +122,13 @@ export interface RpcOptions extends Given<typeof rpcFields> {}
 export interface ResolvedRpcOptions extends Resolved<typeof rpcFields> {
   readonly exposeStacks: boolean;
   readonly retry: RetryOptions;
+  /** True if the program has set the number of attempts, so that calls are also retried while no instance exists. */
+  readonly waitsForInstance: boolean;
 }
 
 /** Adds the defaults. Throws `invalid-options` for an impossible value. */
 export function resolveRpcOptions(options: RpcOptions): ResolvedRpcOptions {
   const resolved = read(rpcFields, options, { ownerName: 'rpc', path: ['rpc'] });
-  return { exposeStacks: false, ...resolved, retry: { ...retryDefaults, ...resolved.retry } };
+  const waitsForInstance = resolved.retry?.attemptsMax !== undefined;
+  return { exposeStacks: false, ...resolved, retry: { ...retryDefaults, ...resolved.retry }, waitsForInstance };
 }

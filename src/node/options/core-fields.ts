@@ -269,10 +269,12 @@ export const processFields = fields({
   /** `awakeMax` as a number of microseconds. @defaultValue `0` */
   awakeMaxUs: count({ min: 0, max: awakeUsMax }),
   /**
-   * Time that `stop()` gives running calls and handlers to finish. Your process manager must wait longer before it
-   * kills, because modules stop and data is handed over afterwards.
+   * Time that `stop()` gives running calls and handlers to finish. If it is not set, a running call may also use the
+   * rest of its timeout, up to a minute. Your process manager must wait longer before it kills, because modules stop
+   * and data is handed over afterwards.
+   * @defaultValue `5s`
    */
-  drainMs: duration({ defaultValue: '5s', min: 0, max: '10m' }),
+  drainMs: duration({ min: 0, max: '10m' }),
   /**
    * During `stop()`, a streaming call without a deadline is ended once it has been idle for this long. Set it to the
    * value of `drain` if an export may pause for longer.

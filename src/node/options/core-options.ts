@@ -37,6 +37,9 @@ export interface ResolvedCoreOptions extends Omit<ReadOptions, 'accounts' | 'rol
   readonly seeds: readonly string[];
   readonly joinTimeoutMs: number;
   readonly awakeMaxUs: number;
+  readonly drainMs: number;
+  /** Maximum time that a stop waits for a call that is within its deadline. A `drain` that is set also limits this. */
+  readonly callDrainMs: number;
   readonly key?: Uint8Array;
   readonly acceptedKeys: readonly Uint8Array[];
   /** The data keys. The first one encrypts. */
@@ -82,6 +85,8 @@ export function resolveCoreOptions(given: ReadOptions, sources: OptionSources): 
     joinTimeoutMs: joinTimeoutsMs[profile.kind],
     awakeMaxUs: toMicroseconds(awakeMax ?? '0us'),
     ...options,
+    drainMs: options.drainMs ?? defaultDrainMs,
+    callDrainMs: options.drainMs ?? defaultCallDrainMs,
     name,
     profile,
     host,
@@ -94,6 +99,11 @@ export function resolveCoreOptions(given: ReadOptions, sources: OptionSources): 
     ...(checkValues && { bus: { ...options.bus, checkValues } }),
   };
 }
+
+/** Half of the 10 s after which Docker kills a process by default. The other half is for the handover of data. */
+const defaultDrainMs = 5000;
+/** Half of the 120 s that the files in `deploy` give a node to stop. */
+const defaultCallDrainMs = 60_000;
 
 const joinTimeoutsMs: Readonly<Record<Profile['kind'], number>> = { local: 300, lan: 3000, wan: 10_000 };
 

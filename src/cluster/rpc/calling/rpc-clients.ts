@@ -65,6 +65,11 @@ export class RpcClients implements PoolContext {
   readonly #sharedMethods = new WeakMap<ServiceContract, ReadonlyMap<string, ClientMethod>>();
   /** Cache of the methods for calls without a client. */
   readonly #methodsByName = new BoundedMap<string, ClientMethod>(cachedMethodsMax);
+  /**
+   * The contract of each service's last removed instance, by service. A call by name has no contract of its own, and
+   * needs one to wait for a restart. Filled only if the node's calls wait for instances.
+   */
+  readonly #removedContracts = new BoundedMap<string, ServiceDescription>(cachedMethodsMax);
   /** One check per method name, so that each warns only once. */
   readonly #localChecks = new Map<string, LocalCheck>();
   readonly #rawCodec = createRawCodec();
@@ -128,6 +133,8 @@ export class RpcClients implements PoolContext {
     const instances = this.instances(service);
     const instanceWithMethod = instances.find((instance) => instance.service.methods[name] !== undefined);
     if (instanceWithMethod !== undefined) return this.findMethod({ ...instanceWithMethod.service, hash: noHash }, name);
+    const removed = instances.length === 0 ? this.#removedContracts.get(service) : undefined;
+    if (removed?.methods[name] !== undefined) return this.findMethod({ ...removed, hash: noHash }, name);
     const methods = new Set(instances.flatMap((instance) => Object.keys(instance.service.methods)));
     throw instances.length > 0
       ? new ClusterError('not-found', `${service} has no method ${name}; it has ${[...methods].join(', ')}`)
@@ -146,7 +153,7 @@ export class RpcClients implements PoolContext {
     const key = `${expected.name}/${name}/${expected.version}/${kind}/${raw}`;
     const cached = this.#methodsByName.get(key);
     if (cached !== undefined) return cached;
-    const method = this.#createMethod(expected, name, { retry: this.#createRetry({}) });
+    const method = this.#createMethod(expected, name, { retry: this.#createRetry(expected.name, {}) });
     this.#methodsByName.set(key, method);
     return method;
   }
@@ -163,7 +170,7 @@ export class RpcClients implements PoolContext {
     const cached = isShared ? this.#sharedMethods.get(contract) : undefined;
     if (cached !== undefined) return cached;
     this.#addClientContract(contract.description);
-    const parts = { ...options, retry: this.#createRetry(options) };
+    const parts = { ...options, retry: this.#createRetry(contract.name, options) };
     const names = Object.keys(contract.methods);
     const methods = new Map(names.map((name) => [name, this.#createMethod(contract.description, name, parts)]));
     if (isShared) this.#sharedMethods.set(contract, methods);
@@ -178,10 +185,12 @@ export class RpcClients implements PoolContext {
     for (const instance of this.instances(name)) this.#reportMismatch(description, instance);
   }
 
-  #instanceChanged(event: InstanceEvent): void {
-    if (event.kind === 'added') {
-      const expected = this.#clientContracts.get(event.instance.service.name);
-      for (const description of expected?.values() ?? []) this.#reportMismatch(description, event.instance);
+  #instanceChanged({ kind, instance }: InstanceEvent): void {
+    const { name } = instance.service;
+    if (kind === 'added') {
+      for (const expected of this.#clientContracts.get(name)?.values() ?? []) this.#reportMismatch(expected, instance);
+    } else if (this.#options.waitsForInstance && !isSystemService(name)) {
+      this.#removedContracts.set(name, instance.service);
     }
     this.update();
   }
@@ -237,12 +246,15 @@ export class RpcClients implements PoolContext {
     return check;
   }
 
-  #createRetry(options: ClientOptions): RetryPolicy {
+  #createRetry(service: string, options: ClientOptions): RetryPolicy {
     const clientOverrides =
       options.retry === undefined
         ? {}
         : read(callRetryField, options.retry, { ownerName: 'a client', path: ['retry'] });
-    return new RetryPolicy({ ...this.#options.retry, ...clientOverrides }, this.#deps.random);
+    // The callers of built-in services handle a missing instance themselves, for example by finding the next leader.
+    const waitsForInstance =
+      clientOverrides.attemptsMax !== undefined || (this.#options.waitsForInstance && !isSystemService(service));
+    return new RetryPolicy({ ...this.#options.retry, ...clientOverrides }, this.#deps.random, waitsForInstance);
   }
 }
 

@@ -345,7 +345,13 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     if (!notExecuted) this.#mayHaveRun = true;
     // After an item even an idempotent stream is not repeated, because the reader would get the first items twice.
     const mayRepeat = idempotent && !this.#hasStartedFlowing && this.#params.method.kind === 'stream';
-    const attemptFailure = { code: error.code, notExecuted, idempotent: mayRepeat, attempt: this.#attemptCount };
+    const attemptFailure = {
+      code: error.code,
+      notExecuted,
+      idempotent: mayRepeat,
+      attempt: this.#attemptCount,
+      hasNoTarget: target === undefined,
+    };
     const isLeftToCaller = this.#params.options[retriedByCaller]?.(error) === true;
     const delayMs = this.#hasStartedFlowing || isLeftToCaller ? undefined : retry.decide(attemptFailure);
     const retryAt = after(shared.clock.now(), delayMs ?? 0);

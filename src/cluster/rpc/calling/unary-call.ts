@@ -359,7 +359,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     this.#currentAttempt = undefined;
     const past = this.#pastAttempts;
     const attempt = (past?.count ?? 0) + 1;
-    const delayMs = this.#findRetryDelay(error, notExecuted, attempt);
+    const delayMs = this.#findRetryDelay(error, notExecuted, attempt, target === undefined);
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#cleanUp();
@@ -382,10 +382,15 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     });
   }
 
-  #findRetryDelay(error: ClusterError, notExecuted: boolean, attempt: number): number | undefined {
+  #findRetryDelay(
+    error: ClusterError,
+    notExecuted: boolean,
+    attempt: number,
+    hasNoTarget: boolean,
+  ): number | undefined {
     if (this.#plan.options[retriedByCaller]?.(error) === true) return undefined;
     const { retry, idempotent } = this.#method;
-    return retry.decide({ code: error.code, notExecuted, idempotent, attempt });
+    return retry.decide({ code: error.code, notExecuted, idempotent, attempt, hasNoTarget });
   }
 
   /**

@@ -48,6 +48,8 @@ export interface AttemptFailure {
   readonly idempotent: boolean;
   /** Number of attempts so far, this one included. */
   readonly attempt: number;
+  /** True if the attempt was not sent, because no instance could be chosen. */
+  readonly hasNoTarget?: boolean;
 }
 
 /** The codes for which another attempt may help. */
@@ -59,17 +61,28 @@ const retryableCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ]);
 
 /**
+ * The codes of a call for which no instance exists: none at all, none that matches the call's filter, or none with a
+ * suitable contract. A restart of the only such instance causes them for a while.
+ */
+const missingInstanceCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['no-responders', 'not-found', 'incompatible']);
+
+/**
  * Decides whether and when a failed attempt is retried. Only calls that certainly did not run, or are idempotent, are
  * retried. Retries draw on a budget that new calls refill. A retry of a call that did not run is free, because that
  * added no load, unless the peer was overloaded.
+ *
+ * With `waitsForInstance`, a call is also retried while no instance exists. That is for programs that have set the
+ * number of attempts. The default attempts are over before a node can restart, and would only delay the error.
  */
 export class RetryPolicy {
   readonly #options: RetryOptions;
   readonly #random: Random;
+  readonly #waitsForInstance: boolean;
   /** Number of retries that the budget currently allows. May be fractional. */
   #budget: number;
 
-  constructor(options: RetryOptions, random: Random) {
+  constructor(options: RetryOptions, random: Random, waitsForInstance = false) {
+    this.#waitsForInstance = waitsForInstance;
     this.#options = options;
     this.#random = random;
     this.#budget = options.budgetMax;
@@ -82,7 +95,7 @@ export class RetryPolicy {
 
   /** Returns the delay before the next attempt, or `undefined` when there is to be none. */
   decide(failure: AttemptFailure): number | undefined {
-    if (failure.attempt >= this.#options.attemptsMax || !retryableCodes.has(failure.code)) return undefined;
+    if (failure.attempt >= this.#options.attemptsMax || !this.#mayPass(failure)) return undefined;
     if (!failure.notExecuted && !failure.idempotent) return undefined;
     const isExemptFromBudget = failure.notExecuted && failure.code !== 'overloaded' && !mayHaveRun(failure.code);
     if (!isExemptFromBudget) {
@@ -93,5 +106,11 @@ export class RetryPolicy {
     if (failure.code === 'not-executed' && failure.attempt === 1) return 0;
     const { baseMs: backoffMs, delayMaxMs: backoffMaxMs } = this.#options;
     return retryDelayMs({ backoffMs, backoffMaxMs }, failure.attempt - 1, this.#random);
+  }
+
+  #mayPass({ code, hasNoTarget }: AttemptFailure): boolean {
+    return (
+      retryableCodes.has(code) || (this.#waitsForInstance && hasNoTarget === true && missingInstanceCodes.has(code))
+    );
   }
 }

@@ -19,6 +19,9 @@ export interface OpenStream {
   refuse(error: ClusterError): void;
 }
 
+/** A running call, as a stopping node sees it. */
+export type DrainedCall = OpenStream & Pick<ServedCall, 'isLive' | 'isOpenEnded' | 'deadlineAt'>;
+
 /** Controls for draining the program's services on a stopping node. Built-in services keep running. */
 export interface CallDrain {
   /**
@@ -30,7 +33,9 @@ export interface CallDrain {
    * The running calls of these services. `isLive` becomes false when a call ends. `isOpenEnded` marks a stream or
    * channel that may never end by itself.
    */
-  list(): readonly (OpenStream & Pick<ServedCall, 'isLive' | 'isOpenEnded'>)[];
+  list(): readonly DrainedCall[];
+  /** The node's default timeout of calls. */
+  readonly timeoutMs: number;
   /** Number of handlers that still run although their calls have ended. */
   countLate(): number;
 }
