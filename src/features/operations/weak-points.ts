@@ -211,8 +211,12 @@ function checkRole({ role, kept: { copies, strict, isLossless } }: RoleLayout): 
   return [{ subject, message, remedy: `${enableReplication}, and do not define it with \`strict: false\`` }];
 }
 
-function checkReports({ roles, copies }: StorageLayout): readonly WeakPoint[] {
-  if (copies !== undefined || !roles.some(({ role }) => role === 'mqtt' || role === 'devices')) return [];
+function checkReports({ roles, copies, dataNodes, self }: StorageLayout): readonly WeakPoint[] {
+  // A node without a data directory cannot set `copies`. It may still load the devices, just to answer a query.
+  const reliesOnOthers =
+    dataNodes.every(({ name }) => name !== self) && dataNodes.some((one) => one.copies !== undefined);
+  const takesReports = roles.some(({ role }) => role === 'mqtt' || (role === 'devices' && !reliesOnOthers));
+  if (copies !== undefined || !takesReports) return [];
   const message = 'a stream, rule or bridge whose node fails misses reports that were acknowledged';
   return [{ subject: 'reports of devices', message, remedy: enableReplication }];
 }

@@ -209,8 +209,9 @@ function withHint<Row extends ServedRow>(served: Row): Omit<Row, 'hasAlarm' | 'm
   // `findHint` warns if nobody subscribes to what a rule publishes, which the counter `unheard` shows. Suppress that
   // for a rule with an alarm, because alarms can be listed without subscribing.
   const counters = hasAlarm ? { ...served.counters, unheard: 0 } : served.counters;
-  const hint =
-    served.hint ?? (served.pausedOn.length === 0 ? findHint(served.from, counters, [], missingField) : undefined);
+  // The counters begin at 0 after a restart. A rule that has keys has had events before, so its topics are right.
+  const from = (counters['keys'] ?? 0) > 0 ? [] : served.from;
+  const hint = served.hint ?? (served.pausedOn.length === 0 ? findHint(from, counters, [], missingField) : undefined);
   return hint === undefined ? row : { ...row, hint };
 }
 
