@@ -28,3 +28,26 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/debian
       - run: bash .ci/run --long --part ${{ matrix.part }}/${{ strategy.job-total }}
+
+  # The gates above repeat fixed seeds, so that a change alone decides whether they pass. This job tries new ones.
+  # Each failure prints the command that replays it.
+  new-seeds:
+    if: github.event_name == 'schedule'
+    strategy:
+      fail-fast: false
+      matrix:
+        search:
+          - sim -- --seconds 300 --part 1/2
+          - sim -- --seconds 300 --part 2/2
+          - compare -- --seeds 100 --shrink
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      image: node:24-bookworm
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: npm ci
+      # Each run has a range of its own. No scenario gets through 100,000 seeds in five minutes.
+      - run: npm run ${{ matrix.search }} --from $((100000000 + GITHUB_RUN_NUMBER * 100000))

@@ -10,12 +10,13 @@ import { simScenarios } from './sim-scenarios.js';
  * The exit code is 1 if a seed failed. Without a scenario, it runs all of them. `--twice` runs each seed twice and
  * compares the fingerprints, which are hashes over all events, to detect nondeterminism.
  */
-const usage = `npm run sim -- [scenario...] [--from N] [--seeds N] [--part K/N] [--twice] [--json]
+const usage = `npm run sim -- [scenario...] [--from N] [--seeds N] [--seconds N] [--part K/N] [--twice] [--json]
 
 ${simScenarios.map(({ name, summary }) => `  ${name.padEnd(12)} ${summary}`).join('\n')}
 
   --from N    first sim seed (1)
   --seeds N   how many seeds (20); costly scenarios get fewer, unless you name them
+  --seconds N instead of --seeds, try seeds of each scenario for this long
   --part K/N  only every Nth scenario, from the Kth on, so that N processes can share a search
   --twice     run each seed twice and compare
   --json      print JSON lines
@@ -25,6 +26,7 @@ const argumentsConfig = {
   options: {
     from: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '20' },
+    seconds: { type: 'string' },
     part: { type: 'string', default: '1/1' },
     twice: { type: 'boolean', default: false },
     json: { type: 'boolean', default: false },
@@ -43,12 +45,13 @@ process.exitCode = failed === 0 ? 0 : 1;
 function readArguments(): { readonly flags: SimFlags; readonly names: readonly string[] } {
   const { values, positionals } = parseCommandLine();
   const [from, seeds] = [Number(values.from), Number(values.seeds)];
+  const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
   if (values.help) exitWith(0, usage);
-  const isWrong = !Number.isInteger(from) || !Number.isInteger(seeds);
-  if (isWrong) exitWith(2, `--from and --seeds take integers\n\n${usage}`);
+  const isWrong = ![from, seeds, seconds ?? 0].every((value) => Number.isInteger(value));
+  if (isWrong) exitWith(2, `--from, --seeds and --seconds take integers\n\n${usage}`);
   const [, part = 0, parts = 0] = /^(\d+)\/(\d+)$/.exec(values.part)?.map(Number) ?? [];
   if (part < 1 || part > parts) exitWith(2, `--part takes a share such as 1/2\n\n${usage}`);
-  return { flags: { from, seeds, part, parts, twice: values.twice, json: values.json }, names: positionals };
+  return { flags: { from, seeds, seconds, part, parts, twice: values.twice, json: values.json }, names: positionals };
 }
 
 function parseCommandLine(): ReturnType<typeof parseArgs<typeof argumentsConfig>> {
@@ -67,6 +70,7 @@ function exitWith(code: number, message: string): never {
 interface SimFlags {
   readonly from: number;
   readonly seeds: number;
+  readonly seconds: number | undefined;
   readonly part: number;
   readonly parts: number;
   readonly twice: boolean;
@@ -84,10 +88,9 @@ async function runScenario(scenario: SimScenario): Promise<void> {
   const totals: Record<string, number> = {};
   const startedMs = performance.now();
   const { from } = flags;
-  // `weight` is the relative cost of a seed. Costly scenarios get fewer seeds, unless the user named them.
-  const seedNumbers = chooseSeeds(from, flags.seeds, names.length === 0 ? (scenario.weight ?? 1) : 1);
-  const seeds = seedNumbers.length;
-  for (const seed of seedNumbers) {
+  let seeds = 0;
+  for (const seed of listSeeds(scenario)) {
+    seeds += 1;
     const outcome = await runSeed(scenario, seed);
     // Disables the `AsyncLocalStorage` that the run may have enabled, which would slow down all later runs.
     endCallStorage();
@@ -100,6 +103,17 @@ async function runScenario(scenario: SimScenario): Promise<void> {
   const countSummaries = Object.entries(totals).map(([name, count]) => `${name} ${count}`);
   if (flags.json) print(JSON.stringify({ scenario: scenario.name, from, seeds, seconds, counts: totals }));
   else print(`${scenario.name}: ${seeds} seeds from ${from} in ${seconds.toFixed(1)} s; ${countSummaries.join(', ')}`);
+}
+
+function* listSeeds({ weight = 1 }: SimScenario): Iterable<number> {
+  const { from, seeds, seconds } = flags;
+  // `weight` is the relative cost of a seed. Costly scenarios get fewer seeds, unless the user named them.
+  if (seconds === undefined) {
+    yield* chooseSeeds(from, seeds, names.length === 0 ? weight : 1);
+    return;
+  }
+  const endMs = performance.now() + seconds * 1000;
+  for (let seed = from; performance.now() < endMs; seed += 1) yield seed;
 }
 
 async function runSeed(scenario: SimScenario, seed: number): Promise<SimOutcome> {
