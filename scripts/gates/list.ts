@@ -48,6 +48,8 @@ const search = { seeds: 200, parts: 7 };
 /** Scenarios of the whole product. A seed of theirs is so costly that the search gives them few, so they get more of their own. */
 const costlyScenarios = ['reports', 'alarms', 'history', 'rollouts'];
 const costlySeeds = 40;
+/** Seeds of each comparison of two runs. The long run splits its seeds into gates of `perGate`. */
+const comparedSeeds = { ci: 4, long: 500, perGate: 100 };
 
 /**
  * The stages that each change must pass.
@@ -73,6 +75,7 @@ export function listCiStages(changed: readonly string[] | undefined): Stage[] {
     ...eachFile('processes', 'loopback', (path) => basicProcessTests.test(path)),
     ...slow.filter(({ name }) => name === 'slow/cluster'),
     seeds('one-each', '--seeds 1'),
+    compare('few', `--seeds ${comparedSeeds.ci}`),
     ...listServerGates(changed),
   ];
   return [listFirstStage(), { gates }];
@@ -197,6 +200,9 @@ function listSeedGates(): Gate[] {
     ...Array.from({ length: search.parts }, (_, at) =>
       seeds(`all-${at + 1}`, `--seeds ${search.seeds} --part ${at + 1}/${search.parts}`),
     ),
+    ...Array.from({ length: comparedSeeds.long / comparedSeeds.perGate }, (_, at) =>
+      compare(`part-${at + 1}`, `--from ${at * comparedSeeds.perGate + 1} --seeds ${comparedSeeds.perGate}`),
+    ),
   ];
 }
 
@@ -206,6 +212,11 @@ function seeds(name: string, words: string): Gate {
   const bundle = `npx esbuild src/testing/sim-cli.ts --bundle --packages=external --format=esm --platform=node --log-level=error --outfile=${file}`;
   const command = `${bundle} && ${['node', ...simulationFlags].join(' --')} ${file} ${words}`;
   return { name: `seeds/${name}`, command, needs: 'spare time', limitSeconds: 2 * hourSeconds };
+}
+
+function compare(name: string, words: string): Gate {
+  const command = `${['node', ...simulationFlags].join(' --')} --import ./scripts/typescript.js test/comparison/main.ts ${words}`;
+  return { name: `compare/${name}`, command, needs: 'spare time', limitSeconds: 2 * hourSeconds };
 }
 
 function wholeSet(set: TestSet, needs: Need): Gate {

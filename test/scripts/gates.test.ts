@@ -74,6 +74,7 @@ describe('the gates', () => {
         'package/basic',
         'slow/cluster',
         'seeds/one-each',
+        'compare/few',
       ],
     );
     const packageTests = listFilesRun(stages, 'package');

@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { routineDifferences } from './allowed-differences.js';
+import { compareSides, type Comparison, findingToText, shrink } from './compare.js';
+import { listQueries } from './final-queries.js';
+import { runDay } from './run-day.js';
+import type { Workload } from './workload.js';
+import { allWorkloads } from './workloads/all-workloads.js';
+import { devices } from './workloads/devices.js';
+
+/** An application that wrongly keeps its count in the memory of its servers. */
+const forgetful: Workload = {
+  name: 'forgetful',
+  start({ site, record }) {
+    return {
+      serve({ name, bus }) {
+        let count = 0;
+        if (name === 'a') bus.respond('/count', () => (count += 1));
+      },
+      prepare: () => site.sleep(1000).then(() => void site.app.bus.request('/count', 0)),
+      run: async () => undefined,
+      finish: async () => record('count', (await site.app.bus.request('/count', 0)).value),
+    };
+  },
+};
+const idle: Workload = { name: 'idle', start: () => ({ run: async () => undefined }) };
+
+describe('a comparison of two runs', () => {
+  it('allows exactly the differences that the manual lists', () => {
+    const [, section = ''] = readFileSync('docs/guarantees.md', 'utf8').split(/^## Routine events$/m);
+    const rows = section.split(/^## /m)[0]?.match(/(?<=^\| )[^|]+(?= \|)/gm) ?? [];
+    assert.deepEqual(
+      rows.slice(1),
+      routineDifferences.map(({ name }) => name),
+    );
+  });
+
+  it('ends with a request for each operation that reads, and fills in the subjects of the workloads', async () => {
+    const queries = await listQueries(allWorkloads);
+    for (const query of ['tenants/usage', 'streams/orders', 'alarms?limit=500', 'devices/get?device=meter/m1']) {
+      assert.ok(queries.includes(query), query);
+    }
+  });
+
+  it('finds a difference, and shrinks it to the workload and the event that cause it @slow', async () => {
+    const calm = { seed: 1, workloads: [idle, forgetful], events: [] };
+    const events = [
+      { kind: 'reconnect of workers', atMs: 0, seed: 1 },
+      { kind: 'rolling restart', atMs: 1000, seed: 1 },
+    ] as const;
+    const sides = [calm, { ...calm, events }] as const;
+    const comparison: Comparison = { name: 'own', summary: '', allowed: routineDifferences, createSides: () => sides };
+    const finding = await shrink(comparison, { sides, differences: await compareSides(comparison, sides) });
+    assert.deepEqual(findingToText(comparison, 1, finding).split('\n  ').slice(1, -1), [
+      'workloads: forgetful',
+      'side 2, at 1000 ms: rolling restart',
+      'forgetful/count:[] 2 against 1',
+    ]);
+  });
+
+  it('sees the same on each run of one side, so that a seed can be replayed @slow', async function () {
+    // Earlier versions load modules on another thread, in real time.
+    if (Number.parseInt(process.versions.node, 10) < 24) this.skip();
+    const side = { seed: 1, workloads: [devices], events: [{ kind: 'added node', atMs: 5000, seed: 1 }] } as const;
+    const [first, second] = [await runDay(side), await runDay(side)];
+    assert.equal(first.get('failure'), undefined);
+    // `doctor` examines the real machine.
+    for (const observations of [first, second]) observations.delete('GET doctor');
+    assert.deepEqual(first, second);
+  });
+});

@@ -1,0 +1,21 @@
+import { SeededRandom } from '../../src/base/random.js';
+import { routineDifferences } from './allowed-differences.js';
+import type { Comparison } from './compare.js';
+import { drawEvents } from './routine-events.js';
+import { allWorkloads } from './workloads/all-workloads.js';
+
+/** Consecutive seeds put different events into the same day, so that they can share its calm run. */
+const seedsPerDay = 4;
+
+export const routine: Comparison = {
+  name: 'routine',
+  summary: 'a calm day, and the same day with restarts, new nodes and reconnects',
+  allowed: routineDifferences,
+  createSides(seed) {
+    const calm = { seed: Math.ceil(seed / seedsPerDay), workloads: allWorkloads, events: [] };
+    return [calm, { ...calm, events: drawEvents(new SeededRandom(seed).fork('events')) }];
+  },
+};
+
+/** What `npm run compare` runs. Each must show no difference with any seed. */
+export const comparisons: readonly Comparison[] = [routine];

@@ -1,0 +1,22 @@
+import { MqttDevice } from '../mqtt-device.js';
+import type { Workload } from '../workload.js';
+import { spread } from './activity.js';
+import { recordStream } from './devices.js';
+
+const history = '{ kind: history, name: pumps, products: [pump] }';
+
+/** A pump reports at an edge. The hub collects its stream and its history. */
+export const edge: Workload = {
+  name: 'edge',
+  resources: `${history}\n---\n{ kind: stream, name: all-pumps, sources: [{ edge: '*', stream: pumps }] }`,
+  edgeResources: `${history}\n---\n{ kind: stream, name: pumps, topics: [/device/pump/*/message/**] }`,
+  subjects: { device: ['pump/e1'], stream: ['all-pumps'] },
+  start(context) {
+    const pump = new MqttDevice(context.site, { clientId: 'e1', reconnectMs: 1000, isAtEdge: true });
+    return {
+      prepare: () => pump.switchOn(),
+      run: () => spread(context, 'reports', 40, (n) => pump.publish('pump/e1/report', { n }, 2)),
+      finish: () => recordStream(context, 'all-pumps'),
+    };
+  },
+};

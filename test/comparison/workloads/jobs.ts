@@ -1,0 +1,44 @@
+import type { Workload } from '../workload.js';
+import { makeRequests } from './activity.js';
+import { startWorker } from './http-worker.js';
+
+interface Input {
+  readonly workMs: number;
+  /** The attempts up to this one fail. */
+  readonly failures: number;
+}
+
+const options = { retry: { attempts: 3, backoff: '1s' } } as const;
+
+/** The job `invoice` has handlers on the servers. `render` has an HTTP worker, whose runs outlast a restart. */
+export const jobs: Workload = {
+  name: 'jobs',
+  subjects: { name: ['invoice', 'render'] },
+  start(context) {
+    const { site, record } = context;
+    const handle = async (id: string, { workMs, failures }: Input, attempt: number): Promise<string> => {
+      record(`attempts of ${id}`, attempt);
+      await (id.startsWith('invoice') ? site.work(workMs) : site.sleep(workMs));
+      if (attempt <= failures) throw new Error('the printer is jammed');
+      return `${id} is done`;
+    };
+    const startRuns = (job: string, count: number, workMsMax: number): Promise<void> =>
+      makeRequests(context, job, count, (n, random) => {
+        const input = { workMs: random.below(workMsMax), failures: Math.max(0, random.below(12) - 8) };
+        return site.app.jobs.start(job, { id: `${job}-${n}`, input, delayMs: random.below(3) * 2000 });
+      });
+    return {
+      serve: async (node) =>
+        void (await node.jobs.define<Input>('invoice', options, ({ id, input, attempt }) =>
+          handle(id, input, attempt),
+        )),
+      prepare: async () =>
+        startWorker(context, { job: 'render', concurrency: 4, options }, ({ run = '', value, attempt }) =>
+          handle(run, value as Input, attempt),
+        ),
+      async run() {
+        await Promise.all([startRuns('invoice', 30, 3000), startRuns('render', 12, 12_000)]);
+      },
+    };
+  },
+};
