@@ -27,6 +27,7 @@ export interface ClusterConfig {
 /** The resources of a running node. */
 export interface RunningResources {
   /** Saves the usage of tenants. It is called after the last client has disconnected. */
+  stop(): Promise<void>;
   close(): void;
   readonly commands: Resources;
   setPassword(change: PasswordChange): Promise<ResourceCommit>;

@@ -37,6 +37,7 @@ import { resourceMetrics } from './resource-metrics.js';
 import { refuseDeleted, warnOfData } from './tenants/deleted-tenants.js';
 import { NodeTenants } from './tenants/node-tenants.js';
 import { readQuotasHere, readUsageHere, reportAudit, reportQuotas, reportUsage } from './tenants/tenant-reports.js';
+import { takeUsage } from './tenants/usage-handover.js';
 import { UsageRecorder } from './tenants/usage-recorder.js';
 import { auditOf } from '../../host/node-audit.js';
 import { hostOf } from '../../host/host-of.js';
@@ -137,6 +138,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     readPasswordMarks: () => editor.readPasswordMarks(),
     watch: (name, watcher) => watchers.add(name, watcher),
     start: () => startRunning(node, mirror, runner),
+    stop: () => usage.stop(),
     close: () => usage.close(),
   };
 }
@@ -258,6 +260,7 @@ function serve(
       tenantQuotas: ({ name }) => reportQuotas(node, name),
       tenantAudit: (query) => reportAudit(node, query),
       usageHere: (query) => readUsageHere(node, query),
+      takeUsage: (transfer) => takeUsage(node, transfer),
       quotasHere: ({ name }) => readQuotasHere(node, name),
       auditHere: ({ name, search, limit }) => auditOf(node).read(search, limit, name),
     },

@@ -55,6 +55,16 @@ describe('the single points of failure', () => {
     assert.deepEqual(weakPointsToLines(waited), []);
   });
 
+  it('do not include reports because a node without data has loaded the devices of a replicated cluster @slow', async () => {
+    const cluster = await startAll(() => ({ copies: 3 }));
+    const app = await cluster.settle(cluster.start('app', { registry: stored.registry }));
+    await cluster.settle(
+      Promise.all([...names.map((name) => cluster.node(name)), app].map(({ devices }) => devices.list())),
+    );
+    await cluster.pass(5000);
+    assert.deepEqual(await subjectsOf(cluster, app), []);
+  });
+
   it('are absent with replication on three machines @slow', async () => {
     const cluster = await startAll(() => ({ copies: 3 }));
     await defineData(cluster);

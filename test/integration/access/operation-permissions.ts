@@ -180,7 +180,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   node: 'explain instances logLevels members setLogLevel stats',
   'stream-access': 'info list',
   resources:
-    'auditHere check get history quotasHere report restoreTenant resumeTenant searchTenants suspendTenant tenantAudit tenantInfo tenantQuotas tenantUsage tenants testHere usageHere',
+    'auditHere check get history quotasHere report restoreTenant resumeTenant searchTenants suspendTenant takeUsage tenantAudit tenantInfo tenantQuotas tenantUsage tenants testHere usageHere',
   objects: 'call info types',
   jobs: 'cancel info jobs retry runs start startMany',
   devices: 'listeners result',
@@ -212,6 +212,7 @@ export const methodsByAccount: Readonly<Record<string, readonly string[]>> = {
     'resources/quotasHere',
     'resources/report',
     'resources/searchTenants',
+    'resources/takeUsage',
     'resources/testHere',
     'resources/usageHere',
     'rollouts/heard',

@@ -87,6 +87,12 @@ export const reportOperations = [
     wire: wires.usageHere,
   }),
   defineOperation({
+    summary: 'take over the usage that a drained node has counted',
+    right: 'members',
+    wire: wires.takeUsage,
+    audit: false,
+  }),
+  defineOperation({
     summary: 'tell another node what a tenant holds on this one',
     right: 'members',
     wire: wires.quotasHere,

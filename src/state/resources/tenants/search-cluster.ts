@@ -17,6 +17,9 @@ import { findOlderNodes, type TenantQuery, tenantWires } from './tenant-wires.js
  */
 export const tenantNodesPath = '/scalebus/tenant-nodes';
 
+/** The value of a node's key from the moment that it has handed over its usage until its next start. */
+export const handedOverValue = 'usage handed over';
+
 /** The merged result of searching all nodes for the data of some tenants. */
 export interface ClusterSearchResult {
   /** Item counts by tenant, and then by item type. A tenant without items is omitted. */

@@ -13,7 +13,8 @@ import { usageOf } from '../../../host/node-usage.js';
 import type { MissingNode } from '../../../host/operations/call-nodes.js';
 import { countRows } from '../../../host/operations/paging.js';
 import { type QuotaUse, tenantQuotas } from '../../../host/tenant-part.js';
-import { callTenantNodes, type TenantResponses } from './search-cluster.js';
+import { callTenantNodes, handedOverValue, tenantNodesPath, type TenantResponses } from './search-cluster.js';
+import { registry } from '../../registry/feature.js';
 import { checkName, createUnknownTenantError } from './tenant-phases.js';
 import {
   type AuditReport,
@@ -48,10 +49,13 @@ export async function reportUsage(host: FeatureHost, request: UsageRequest): Pro
   }
   const rows = mergeRows(responses.answers.flatMap(({ answer }) => answer));
   const isKnown = name === undefined || host.parts.access.findTenant(name) !== undefined;
-  const missing = listMissing(responses);
+  const { entries } = await host.api(registry).list(tenantNodesPath);
+  const hasUsage = (node: string): boolean =>
+    !entries.some(({ path, value }) => path === `${tenantNodesPath}/${node}` && value === handedOverValue);
+  const missing = listMissing({ ...responses, away: responses.away.filter(hasUsage) });
   // A mistyped name must fail, instead of looking like a tenant without usage.
   if (!isKnown && rows.length + missing.length === 0) throw createUnknownTenantError(name);
-  return { from, to, rows, missing, lost: responses.lost };
+  return { from, to, rows, missing, lost: responses.lost.filter(hasUsage) };
 }
 
 /**

@@ -64,6 +64,12 @@ export interface UsageReport {
   readonly lost: readonly string[];
 }
 
+/** Rows that a drained node hands over. `id` stays the same if the call is repeated. */
+export interface UsageTransfer {
+  readonly id: string;
+  readonly rows: readonly UsageRow[];
+}
+
 /** The quotas of a tenant, and its use of them. */
 export interface QuotaReport {
   readonly rows: readonly QuotaUse[];
@@ -107,6 +113,7 @@ export const tenantWires = {
     findSupportingNodes: findAble,
   },
   usageHere: defineWire(service, 'usageHere', call<UsageRequest, readonly UsageRow[]>(idempotent)),
+  takeUsage: defineWire(service, 'takeUsage', call<UsageTransfer, void>(idempotent)),
   quotasHere: defineWire(service, 'quotasHere', call<Named, Readonly<Record<string, number>>>(idempotent)),
   auditHere: defineWire(
     service,

@@ -42,10 +42,10 @@ export class UsageLedger {
     });
   }
 
-  /** Adds figures to the current day. A day without usage gets no row. */
-  add(tenant: string, figures: Figures): void {
+  /** Adds figures to a day, by default the current one. A day without usage gets no row. */
+  add(tenant: string, figures: Figures, day: string = this.#day): void {
     if (!figureNames.some((name) => (figures[name] ?? 0) > 0)) return;
-    const row = addFigures(this.#rows.get(tenant)?.get(this.#day) ?? createRow(tenant, this.#day), figures);
+    const row = addFigures(this.#rows.get(tenant)?.get(day) ?? createRow(tenant, day), figures);
     this.#setRow(row);
     this.#unwritten.set(toKey(row), row);
   }

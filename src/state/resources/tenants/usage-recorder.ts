@@ -1,6 +1,7 @@
 import { after, type CancelTimer } from '../../../base/clock.js';
 import { WarningLog } from '../../../base/warning-log.js';
 import { nodesOf } from '../../../host/operations/call-nodes.js';
+import { wasDrained } from '../../../host/operations-service/drain.js';
 import { devicesItemType } from '../../../host/tenant-part.js';
 import { registry } from '../../registry/feature.js';
 import { resourceService } from '../api/resource-changes.js';
@@ -9,6 +10,7 @@ import { searchCluster, tenantNodesPath } from './search-cluster.js';
 import { ownerOf } from './tenant-phases.js';
 import type { TenantDeps } from './tenant-remover.js';
 import { tenantWires } from './tenant-wires.js';
+import { handOverUsage } from './usage-handover.js';
 import { ledgerOf } from './usage-ledger.js';
 
 /** Interval between saves. A crash loses at most this much of the counted traffic. */
@@ -38,6 +40,12 @@ export class UsageRecorder {
     deps.runner.changes.add(() => {
       if (this.#cancelTimer === undefined && this.#listTenants().size > 0) this.#save();
     });
+  }
+
+  /** Hands the usage over if the node was drained. Call it after all clients have disconnected. */
+  async stop(): Promise<void> {
+    const { host } = this.#deps;
+    if (this.#cancelTimer !== undefined && wasDrained(host)) await handOverUsage(host);
   }
 
   /** Saves the usage one last time. Call it after all clients have disconnected, and before the storage closes. */

@@ -68,6 +68,20 @@ describe('the usage of a tenant on three nodes', () => {
     );
   });
 
+  it('stays complete while a drained node is away, and counts nothing twice when it returns', async () => {
+    const { messagesIn } = await readToday();
+    await site.read('root', 'drain', { node: 'c' });
+    await site.loading(site.plant.stop('c'));
+    await site.plant.pass(5000);
+    assert.deepEqual((await read<UsageReport>(acme, 'usage')).missing, []);
+    assert.equal((await readToday()).messagesIn, messagesIn);
+    await restart('c');
+    assert.equal((await readToday()).messagesIn, messagesIn);
+    await site.loading(site.plant.stop('c'));
+    assert.deepEqual((await read<UsageReport>(acme, 'usage')).missing, [{ node: 'c', error: 'it is away' }]);
+    await restart('c');
+  });
+
   it('loses at most the last minute when a node is killed, and reports a node that is declared lost', async () => {
     await publish(await site.connect(acme, 'late', {}, 'b:1883'), 'unread', 'x');
     const { messagesIn } = await readToday();
