@@ -7,6 +7,7 @@ import { toJson } from '../../../base/plain-json.js';
 import { findTenant } from '../../../base/tenant-names.js';
 import { Alarm as Timer } from '../../../base/time/alarm.js';
 import { createSerializer } from '../../../base/time/serializer.js';
+import { endsInTime } from '../../../base/time/waiting.js';
 import { cautiousMs } from '../../../base/time/cautious-time.js';
 import { tenantWaitingOf } from '../../../cluster/access/tenant-waiting.js';
 import type { Concern, NodeHealth } from '../../../host/node-health.js';
@@ -74,7 +75,7 @@ type Request =
   | readonly ['add', Arrival]
   | readonly ['changed', readonly Alarm[]]
   | readonly ['deliveries', readonly AlarmRef[]]
-  | readonly ['summary'];
+  | readonly ['summary', when?: 'after sends'];
 
 /**
  * Size limit of the records of one queue or, for a tenant, of all its queues on a node. Beyond it, messages about
@@ -89,6 +90,8 @@ const valueLengthMax = 1000;
 const updateTimeoutMs = 30_000;
 /** Timeout of read-only queries. It is short, so that listing alarms does not wait for a failover. */
 const queryTimeoutMs = 1000;
+/** How long a handover of the queue waits for the messages that are being sent. */
+const handoverWaitMs = 5000;
 /** Delay before checking for due messages. A check scans every group, so nearby changes share one check. */
 const scanDelayMs = 50;
 /** Poll interval while the queue cannot send, because it is suspended or its slot is not serving. */
@@ -146,7 +149,7 @@ export async function queryDeliveries(
  * - A call that modifies the queue resolves only after its changes are written.
  * - Modifications are applied in order of arrival.
  * - The outcome of a send is written afterwards, so delivery is at least once.
- * - A send that completes after the slot has moved is ignored.
+ * - A handover waits up to `handoverWaitMs` for the sends in flight. One that completes later is ignored, and repeated.
  */
 export class StoredQueue {
   readonly #deps: StoredQueueDeps;
@@ -162,7 +165,9 @@ export class StoredQueue {
   /** Size of each record, by key. The sum is `#bytes`. */
   readonly #sizes = new Map<string, number>();
   readonly #removeCheck: Unlisten | undefined;
+  readonly #sendsInFlight = new Set<Promise<void>>();
   #isOwner = false;
+  #isStopping = false;
   /** The state of the queue on the owner. It is built from the records on first use. */
   #machine: MessageQueue | undefined;
   /** Record changes that have not been written yet. */
@@ -235,13 +240,17 @@ export class StoredQueue {
   /** Stops the queue. Its messages are deleted if `isDeleted` is true, and otherwise handed over to another node. */
   stop(isDeleted: boolean): Promise<void> {
     this.#timer.stop();
-    this.#cancel.cancel();
+    this.#isStopping = true;
+    if (isDeleted) this.#cancel.cancel();
     this.#removeCheck?.();
     const { placed } = this.#role;
     const { logger, kind, name } = this.#deps;
     const count = isDeleted ? (this.#machine?.summarize().waiting ?? 0) : 0;
     if (count > 0) logger.warn('messages that wait are deleted with their queue', { [kind]: name, count });
-    return (isDeleted ? placed.erase() : placed.leave()).finally(() => this.#release());
+    return (isDeleted ? placed.erase() : this.#whenSent().then(() => placed.leave())).finally(() => {
+      this.#cancel.cancel();
+      this.#release();
+    });
   }
 
   #createRole(): PlacementRole {
@@ -271,6 +280,7 @@ export class StoredQueue {
 
   async #handle(request: Request): Promise<CallResult> {
     const { codec } = this.#deps;
+    if (request[1] === 'after sends') await this.#whenSent();
     if (request[0] === 'summary') return { answer: writeList(codec, [this.#getMachine().summarize()]) };
     if (request[0] === 'deliveries') {
       return { answer: writeList(codec, [request[1].map((alarm) => this.#getMachine().findDeliveries(alarm))]) };
@@ -393,7 +403,7 @@ export class StoredQueue {
   }
 
   #scheduleScan(afterMs = scanDelayMs): void {
-    if (this.#isOwner) this.#timer.set(this.#deps.clock.now() + afterMs);
+    if (this.#isOwner && !this.#isStopping) this.#timer.set(this.#deps.clock.now() + afterMs);
   }
 
   #sendDue(): void {
@@ -404,7 +414,30 @@ export class StoredQueue {
     const { batches, nextMs } = machine.takeDue(clock.now(), this.#deps.findStepSharesMax?.());
     this.#timer.set(nextMs);
     this.#writeOutcomes();
-    for (const batch of batches) void this.#send(machine, batch);
+    for (const batch of batches) {
+      const sending = this.#send(machine, batch).finally(() => this.#sendsInFlight.delete(sending));
+      this.#sendsInFlight.add(sending);
+    }
+    if (batches.length > 0) this.#delayHandover();
+  }
+
+  /**
+   * Placement hands a slot over only when its running calls have ended. So this makes a call that lasts as long as the
+   * sends in flight. Otherwise the next owner would not learn of them, and people would get a message twice. An owner of
+   * an earlier release treats the call as a plain request for the summary.
+   */
+  #delayHandover(): void {
+    const { codec, logger, kind, name } = this.#deps;
+    const body = writeList(codec, ['summary', 'after sends'] satisfies Request);
+    this.#role
+      .call({ key: callKey, body, timeoutMs: updateTimeoutMs })
+      .catch((error: unknown) => logger.debug('a queue has moved while it was sending', { [kind]: name, error }));
+  }
+
+  async #whenSent(): Promise<void> {
+    if (this.#sendsInFlight.size > 0) {
+      await endsInTime(this.#deps.clock, handoverWaitMs, Promise.all(this.#sendsInFlight));
+    }
   }
 
   async #send(machine: MessageQueue, batch: Batch): Promise<void> {

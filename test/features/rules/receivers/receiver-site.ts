@@ -1,3 +1,4 @@
+import { sleep } from '../../../../src/base/time/waiting.js';
 import { type Concern, healthOf } from '../../../../src/host/node-health.js';
 import type { HttpResponse } from '../../../../src/features/rules/api/rule-services.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
@@ -32,6 +33,8 @@ export class ReceiverSite {
   answer: (body: string) => HttpResponse['status'] = () => 200;
   /** The header `Retry-After` of each answer. */
   retryAfter: string | undefined;
+  /** How long the server takes to answer a request that it has accepted. */
+  answerMs = 0;
   readonly #options: NodeOptions;
 
   static async start(names = ['a'], seed = 1, options: NodeOptions = {}): Promise<ReceiverSite> {
@@ -51,6 +54,7 @@ export class ReceiverSite {
       const status = this.answer(String(body));
       this.attempts.push(node.parts.clock.wallMs());
       if (status === 200) this.posted.push({ path: new URL(url).pathname, ...JSON.parse(String(body)) });
+      if (this.answerMs > 0) await sleep(node.parts.clock, this.answerMs);
       return { status, body: 'busy', ...(this.retryAfter !== undefined && { retryAfter: this.retryAfter }) };
     };
   }
