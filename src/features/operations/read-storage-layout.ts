@@ -5,6 +5,7 @@
  */
 import { findAddress } from '../../base/address.js';
 import { after } from '../../base/clock.js';
+import { replicationCapability } from '../../host/member-traits.js';
 import { healthOf } from '../../host/node-health.js';
 import { replicationOptionOf } from '../../host/replication-factor.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -58,6 +59,8 @@ function readStorageLayout(node: FeatureHost): StorageLayout {
   const { zoneOf, membership } = node.clusterParts;
   const selfAsDataNode = node.storage === undefined ? [] : [{ name: node.name, copies: replicationOptionOf(node) }];
   const members = new Set([node.name, ...node.clusterParts.membership.members().map(({ name }) => name)]);
+  const isReplicating = (name: string): boolean =>
+    node.clusterParts.links.findLink(name)?.peer.capabilities.has(replicationCapability) === true;
   const placements = [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
     const place = directory?.find(name);
     return place === undefined ? [] : { name, place };
@@ -71,6 +74,7 @@ function readStorageLayout(node: FeatureHost): StorageLayout {
       machine: findAddress(node.clusterParts.membership.findMember(name)?.address ?? '')?.host ?? name,
       zone: zoneOf(name),
     })),
+    reliesOnOthers: node.storage === undefined && [...members].some(isReplicating),
     hasRegistry: isPresent,
     voters,
     voterZones: voters.map((voter) => {

@@ -48,6 +48,8 @@ export interface StorageLayout {
   readonly copies: ReplicationOption | undefined;
   /** The members with a data directory, including this node if it has one. */
   readonly dataNodes: readonly DataNode[];
+  /** This node has no data directory, and other members have one with the option `copies`. */
+  readonly reliesOnOthers?: boolean;
   readonly hasRegistry: boolean;
   /** All voters, if this node is one. */
   readonly voters: readonly string[];
@@ -114,7 +116,9 @@ function checkReplication({ dataNodes, copies, hasRegistry }: StorageLayout): re
   return [{ subject, message, remedy: 'give all nodes with a data folder the same value, and restart them in turn' }];
 }
 
-function checkMachines({ dataNodes, streams, roles, copies }: StorageLayout): readonly WeakPoint[] {
+function checkMachines({ dataNodes, streams, roles, copies, reliesOnOthers }: StorageLayout): readonly WeakPoint[] {
+  // Those members report it themselves, and a node that has never used streams does not know them as `dataNodes`.
+  if (reliesOnOthers === true) return [];
   if (streams.length + roles.length === 0 && copies === undefined) return [];
   const subject = 'all stored data';
   const names = listNames(dataNodes.map(({ name }) => name));
@@ -211,11 +215,9 @@ function checkRole({ role, kept: { copies, strict, isLossless } }: RoleLayout): 
   return [{ subject, message, remedy: `${enableReplication}, and do not define it with \`strict: false\`` }];
 }
 
-function checkReports({ roles, copies, dataNodes, self }: StorageLayout): readonly WeakPoint[] {
-  // A node without a data directory cannot set `copies`. It may still load the devices, just to answer a query.
-  const reliesOnOthers =
-    dataNodes.every(({ name }) => name !== self) && dataNodes.some((one) => one.copies !== undefined);
-  const takesReports = roles.some(({ role }) => role === 'mqtt' || (role === 'devices' && !reliesOnOthers));
+function checkReports({ roles, copies, reliesOnOthers }: StorageLayout): readonly WeakPoint[] {
+  // Such a node cannot set `copies`. It may still load the devices, just to answer a query.
+  const takesReports = roles.some(({ role }) => role === 'mqtt' || (role === 'devices' && reliesOnOthers !== true));
   if (copies !== undefined || !takesReports) return [];
   const message = 'a stream, rule or bridge whose node fails misses reports that were acknowledged';
   return [{ subject: 'reports of devices', message, remedy: enableReplication }];

@@ -27,8 +27,9 @@ export interface ClusterConfig {
 /** The resources of a running node. */
 export interface RunningResources {
   /** Saves the usage of tenants. It is called after the last client has disconnected. */
-  stop(): Promise<void>;
   close(): void;
+  /** Hands the usage of tenants over if the node was drained. */
+  stop(): Promise<void>;
   readonly commands: Resources;
   setPassword(change: PasswordChange): Promise<ResourceCommit>;
   readPasswordMarks(): Promise<FindPasswordMark>;

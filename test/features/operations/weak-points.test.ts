@@ -58,9 +58,9 @@ describe('the single points of failure', () => {
   it('do not include reports because a node without data has loaded the devices of a replicated cluster @slow', async () => {
     const cluster = await startAll(() => ({ copies: 3 }));
     const app = await cluster.settle(cluster.start('app', { registry: stored.registry }));
-    await cluster.settle(
-      Promise.all([...names.map((name) => cluster.node(name)), app].map(({ devices }) => devices.list())),
-    );
+    await cluster.settle(Promise.all(names.map((name) => cluster.node(name).devices.list())));
+    await cluster.pass(5000);
+    await cluster.settle(app.devices.list());
     await cluster.pass(5000);
     assert.deepEqual(await subjectsOf(cluster, app), []);
   });
