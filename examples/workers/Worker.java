@@ -5,6 +5,7 @@ import java.io.*;
 import java.net.HttpURLConnection;
 import java.net.URI;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.*;
 import java.util.function.Consumer;
 import java.util.regex.*;
@@ -27,13 +28,20 @@ public class Worker {
   final ScheduledExecutorService renewals;
   final Map<String, CountDownLatch> running = new ConcurrentHashMap<>();
   final CountDownLatch stopping = new CountDownLatch(1);
+  final int concurrency;
+  /** The id of the session, which the node keeps while the worker reconnects. */
   volatile String id;
+  /** The id of the last task as JSON, after which a new response resumes. */
+  String last = quote("");
+  /** The tasks that were running when the session began. */
+  volatile Set<String> earlier = Set.of();
+  volatile boolean connected;
   volatile long leaseMs;
 
   Worker(String url, String source) {
     this.url = url.replaceAll("/$", "");
     this.source = source;
-    int concurrency = Integer.parseInt(field(source, "concurrency", "1"));
+    concurrency = Integer.parseInt(field(source, "concurrency", "1"));
     handlers = Executors.newFixedThreadPool(concurrency);
     renewals = Executors.newScheduledThreadPool(2 * concurrency);
   }
@@ -54,14 +62,17 @@ public class Worker {
 
   /** Works until stop() was called and all tasks are settled. */
   void run() throws InterruptedException {
+    long pauseMs;
     do {
       try {
         take();
       } catch (IOException error) {
-        System.err.println("take failed: " + error);
+        // A proxy may just have limited the duration of a response that has worked.
+        if (!connected) System.err.println("take failed: " + error);
       }
-      id = null;
-    } while (!stopping.await(1, TimeUnit.SECONDS));
+      pauseMs = connected ? 20 : 500;
+      connected = false;
+    } while (!stopping.await(pauseMs, TimeUnit.MILLISECONDS));
     handlers.shutdown();
     handlers.awaitTermination(1, TimeUnit.DAYS);
     renewals.shutdown();
@@ -70,13 +81,15 @@ public class Worker {
   /** Asks the node to end the response. Closing it here could lose a task that is on its way. */
   void stop() {
     stopping.countDown();
-    String current = id;
-    if (current != null) settle(current, "stop", "true");
+    if (connected) settle(id, "stop", "true");
   }
 
   void take() throws IOException {
+    boolean isPoll = field(source, "limit", field(source, "wait", null)) != null;
+    String resume = "{\"resume\": %s, \"busy\": %s, ".formatted(last, Math.min(running.size(), concurrency));
+    String body = isPoll ? source : resume + source.strip().substring(1);
     // The node sends a comment every 15 s, so a longer silence means that the connection is dead.
-    try (BufferedReader lines = new BufferedReader(new InputStreamReader(post("take", source, 45_000), UTF_8))) {
+    try (BufferedReader lines = new BufferedReader(new InputStreamReader(post("take", body, 45_000), UTF_8))) {
       String event = "", data = "";
       for (String line; (line = lines.readLine()) != null; ) {
         if (line.startsWith("event: ")) event = line.substring(7);
@@ -93,14 +106,27 @@ public class Worker {
     switch (event) {
       case "ready" -> {
         leaseMs = Long.parseLong(field(data, "leaseMs", null));
-        id = field(data, "id", null);
+        if (!field(data, "id", null).equals(id)) {
+          id = last = field(data, "id", null);
+          earlier = Set.copyOf(running.keySet());
+          reportBusy();
+        }
+        connected = true;
         if (stopping.getCount() == 0) stop();
       }
-      case "task" -> start(field(data, "id", null), data);
+      case "task" -> start(last = field(data, "id", null), data);
       case "cancel" -> cancel(field(data, "id", null));
-      case "failed" -> throw new IOException(data);
+      case "failed" -> {
+        connected = false;
+        throw new IOException(data);
+      }
       default -> {}
     }
+  }
+
+  /** Tells the session how many places the tasks of earlier sessions still take. */
+  void reportBusy() {
+    renewals.execute(() -> settle(id, "busy", String.valueOf(earlier.stream().filter(running::containsKey).count())));
   }
 
   void start(String taskId, String task) {
@@ -117,6 +143,7 @@ public class Worker {
       } finally {
         renewal.cancel(false);
         running.remove(taskId);
+        if (earlier.contains(taskId)) reportBusy();
       }
     });
   }

@@ -62,32 +62,48 @@ var errRefused = errors.New("refused")
 
 type worker struct {
 	url     string
-	source  []byte
+	source  map[string]any
 	slots   chan struct{}
 	cancels sync.Map
 	running sync.WaitGroup
 	stop    context.Context
+	// The id of the last task, after which a new response resumes.
+	last string
+	// True from the event "ready" until the next request, unless the node has reported a failure.
+	connected bool
+	mutex     sync.Mutex
+	// The id of the session, which the node keeps while the worker reconnects.
+	session string
+	// The session of each running task.
+	sessions map[string]string
 }
 
 func main() {
-	w := &worker{url: strings.TrimSuffix(os.Args[1], "/"), source: []byte(os.Args[2])}
-	source := struct{ Concurrency int }{1}
-	if err := json.Unmarshal(w.source, &source); err != nil {
+	w := &worker{url: strings.TrimSuffix(os.Args[1], "/"), sessions: map[string]string{}}
+	if err := json.Unmarshal([]byte(os.Args[2]), &w.source); err != nil {
 		log.Fatal(err)
 	}
-	w.slots = make(chan struct{}, source.Concurrency)
-	http.DefaultTransport.(*http.Transport).MaxIdleConnsPerHost = source.Concurrency + 1
+	concurrency, isSet := w.source["concurrency"].(float64)
+	if !isSet {
+		concurrency = 1
+	}
+	w.slots = make(chan struct{}, int(concurrency))
+	http.DefaultTransport.(*http.Transport).MaxIdleConnsPerHost = cap(w.slots) + 1
 	stopping, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer release()
 	w.stop = stopping
 	for stopping.Err() == nil {
+		pause := 500 * time.Millisecond
 		if err := w.take(); errors.Is(err, errRefused) {
 			log.Fatal(err)
-		} else if err != io.EOF {
+		} else if w.connected {
+			// A proxy may just have limited the duration of the response.
+			pause = 20 * time.Millisecond
+		} else {
 			log.Println("take failed:", err)
 		}
 		select {
-		case <-time.After(time.Second):
+		case <-time.After(pause):
 		case <-stopping.Done():
 		}
 	}
@@ -99,7 +115,15 @@ func (w *worker) take() error {
 	defer disconnect()
 	watchdog := time.AfterFunc(silence, disconnect)
 	defer watchdog.Stop()
-	body, err := w.post(ctx, "take", w.source)
+	w.connected = false
+	if w.source["limit"] == nil && w.source["wait"] == nil {
+		w.source["resume"], w.source["busy"] = w.last, w.countBusy("")
+	}
+	request, err := json.Marshal(w.source)
+	if err != nil {
+		return err
+	}
+	body, err := w.post(ctx, "take", request)
 	if err != nil {
 		return err
 	}
@@ -125,6 +149,13 @@ func (w *worker) take() error {
 		switch name {
 		case "ready":
 			lease = time.Duration(event.LeaseMs) * time.Millisecond
+			w.connected = true
+			if event.ID != w.session {
+				w.mutex.Lock()
+				w.session, w.last = event.ID, event.ID
+				w.mutex.Unlock()
+				go w.settle(event.ID, "busy", w.countBusy(event.ID), lease)
+			}
 			// The node ends the response. Closing it here could lose a task that is on its way.
 			go func() {
 				select {
@@ -136,20 +167,48 @@ func (w *worker) take() error {
 				}
 			}()
 		case "task":
+			w.last = event.ID
 			w.start(event, lease)
 		case "cancel":
 			if cancel, ok := w.cancels.Load(event.ID); ok {
 				cancel.(context.CancelFunc)()
 			}
 		case "failed":
+			w.connected = false
 			return errors.New(event.Message)
 		}
+	}
+}
+
+// countBusy returns the number of running tasks that came from other sessions than this one.
+func (w *worker) countBusy(session string) (count int) {
+	w.mutex.Lock()
+	defer w.mutex.Unlock()
+	for _, other := range w.sessions {
+		if other != session && count < cap(w.slots) {
+			count++
+		}
+	}
+	return count
+}
+
+// free forgets a task. If it came from an earlier session, the current one learns that its place is free.
+func (w *worker) free(id string, lease time.Duration) {
+	w.mutex.Lock()
+	own, current := w.sessions[id], w.session
+	delete(w.sessions, id)
+	w.mutex.Unlock()
+	if own != current {
+		go w.settle(current, "busy", w.countBusy(current), lease)
 	}
 }
 
 func (w *worker) start(task Event, lease time.Duration) {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.cancels.Store(task.ID, cancel)
+	w.mutex.Lock()
+	w.sessions[task.ID] = w.session
+	w.mutex.Unlock()
 	tell := func(field string, value any) {
 		if !w.settle(task.ID, field, value, lease) {
 			cancel()
@@ -172,6 +231,7 @@ func (w *worker) start(task Event, lease time.Duration) {
 	}()
 	go func() {
 		defer close(ended)
+		defer w.free(task.ID, lease)
 		w.slots <- struct{}{}
 		result, err := handle(ctx, task, func(value any) { tell("progress", value) })
 		<-w.slots

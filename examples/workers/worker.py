@@ -28,8 +28,12 @@ def handle(task, cancelled, progress):
 class Worker:
     def __init__(self, url, source, handler):
         self.url, self.source, self.handler = url.rstrip("/"), source, handler
-        self.id = None
+        self.concurrency = source.get("concurrency", 1)
+        self.id = ""  # The id of the session, which the node keeps while the worker reconnects.
+        self.last = ""  # The id of the last task, after which a new response resumes.
+        self.earlier = set()  # The running tasks that came from earlier sessions.
         self.lease = 30
+        self.connected = False
         self.stopping = False
         self.running = {}  # For each task id, the event that cancels it.
         self.outbox = queue.SimpleQueue()
@@ -38,29 +42,33 @@ class Worker:
         """Works until stop() was called and all tasks are settled."""
         sender = threading.Thread(target=self.send, daemon=True)
         sender.start()
-        with ThreadPoolExecutor(self.source.get("concurrency", 1)) as pool:
+        with ThreadPoolExecutor(self.concurrency) as pool:
             while not self.stopping:
                 try:
                     self.take(pool)
                 except NETWORK_ERRORS as error:
                     if getattr(error, "errno", None) == 400:
                         raise
-                    print("take failed:", error, file=sys.stderr)
-                self.id = None
+                    if not self.connected:  # Otherwise a proxy may just have limited the duration of the response.
+                        print("take failed:", error, file=sys.stderr)
+                pause, self.connected = 0.02 if self.connected else 0.5, False
                 if not self.stopping:
-                    time.sleep(1)
+                    time.sleep(pause)
         self.outbox.put(None)
         sender.join()
 
     def stop(self):
         """Asks the node to end the response. Closing it here could lose a task that is on its way."""
         self.stopping = True
-        if self.id:
+        if self.connected:
             self.settle(self.id, stop=True)
 
     def take(self, pool):
+        body = dict(self.source)
+        if "limit" not in body and "wait" not in body:
+            body.update(resume=self.last, busy=min(len(self.running), self.concurrency))
         # The node sends a comment every 15 s, so a longer silence means that the connection is dead.
-        with self.post("take", json.dumps(self.source), timeout=45) as response:
+        with self.post("take", json.dumps(body), timeout=45) as response:
             for line in response:
                 if line.startswith(b"event: "):
                     event = line[7:].strip().decode()
@@ -69,16 +77,26 @@ class Worker:
 
     def receive(self, event, data, pool):
         if event == "ready":
-            self.id, self.lease = data["id"], data["leaseMs"] / 1000
+            self.connected, self.lease = True, data["leaseMs"] / 1000
+            if data["id"] != self.id:
+                self.id = self.last = data["id"]
+                self.earlier = set(self.running)
+                self.report_busy()
             if self.stopping:
                 self.stop()
         elif event == "task":
+            self.last = data["id"]
             self.running[data["id"]] = threading.Event()
             pool.submit(self.work, data)
         elif event == "cancel":
             self.cancel(data["id"])
         elif event == "failed":
+            self.connected = False
             print("take failed:", data["message"], file=sys.stderr)
+
+    def report_busy(self):
+        """Tells the session how many places the tasks of earlier sessions still take."""
+        self.settle(self.id, busy=sum(id in self.running for id in self.earlier))
 
     def cancel(self, id):
         if cancelled := self.running.get(id):
@@ -94,6 +112,8 @@ class Worker:
         except Exception as error:
             self.settle(id, error=repr(error)[:1000])
         del self.running[id]
+        if id in self.earlier:
+            self.report_busy()
 
     def settle(self, id, **fields):
         self.outbox.put((time.monotonic() + self.lease, json.dumps({"id": id, **fields}, allow_nan=False)))

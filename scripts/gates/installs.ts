@@ -30,7 +30,7 @@ const installs: readonly (readonly [gates: RegExp, install: string])[] = [
   [/^servers\/bridge-redis|\bbench\b/, 'apt redis-server'],
   [/^servers\/(?:browser|console)/, 'apt chromium'],
   [/^servers\/.*device/, 'apt libcoap3-bin python3-pymodbus python3-serial-asyncio'],
-  [/^servers\/proxies/, 'apt haproxy nginx libnginx-mod-stream'],
+  [/^servers\/proxies/, 'apt haproxy nginx libnginx-mod-stream python3'],
   [/^(?:servers|downloads)\/deployment/, 'apt prometheus docker-compose systemd'],
   [/^servers\/languages/, 'apt golang-go'],
   [/^servers\/languages-workers/, 'apt default-jdk-headless'],

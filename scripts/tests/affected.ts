@@ -44,7 +44,7 @@ const ownPaths: readonly (readonly [test: RegExp, paths: readonly string[]])[] =
   [/history-databases/, ['src/features/history/databases/']],
   [/http-sessions/, ['src/console/access/']],
   [/java|languages\./, ['src/node/guests/', 'docs/guide/languages.md', 'test/servers/spring/']],
-  [/languages-workers/, ['src/features/workers/', 'src/clients/http/', 'examples/workers/']],
+  [/(?:languages|proxies)-workers/, ['src/features/workers/', 'src/clients/http/', 'examples/workers/']],
   [/languages/, ['test/servers/languages/']],
   [/\/mqtt-(?!sql)/, ['src/features/broker/', 'src/io/mqtt/']],
   [/mqtt-sql-login/, ['src/features/broker/logins/']],

@@ -40,6 +40,14 @@ const securityHeaders: Readonly<Record<string, string>> = {
   'cache-control': 'no-store',
 };
 
+/** `no-transform` stops compressing middleware from buffering the events, and `x-accel-buffering` stops nginx. */
+const liveHeaders: Readonly<Record<string, string>> = {
+  ...securityHeaders,
+  'content-type': 'text/event-stream',
+  'cache-control': 'no-store, no-transform',
+  'x-accel-buffering': 'no',
+};
+
 /**
  * Connects the console, the web page and HTTP API of a node, to Node's HTTP server, or to any framework that accepts a
  * request listener. It converts each request for `ConsoleApp`, and writes the response.
@@ -163,8 +171,7 @@ export class HttpListener {
       writePlain(response, refusal(503, `${viewersMax} others look at live data already`), false);
       return;
     }
-    // `x-accel-buffering` stops nginx from buffering the events.
-    response.writeHead(200, { ...securityHeaders, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' });
+    response.writeHead(200, liveHeaders);
     response.flushHeaders();
     // One connection can have several live responses, so each tracks its own unread bytes.
     const reader = new SlowReader(this.#unread, () => response.req.socket.destroy());

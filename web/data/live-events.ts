@@ -22,6 +22,7 @@ interface Feed {
 }
 
 const eventsMax = 200;
+const retryMs = 3000;
 let lastId = 0;
 
 /**
@@ -44,16 +45,25 @@ export function useLiveEvents(patterns: readonly string[], isEnabled: boolean, s
       const added = pendingEvents.splice(0).toReversed();
       if (added.length > 0) setFeed((old) => ({ ...old, events: [...added, ...old.events].slice(0, eventsMax) }));
     }, 250);
+    let openedAtMs = Infinity;
     const fail = (error: unknown): void => {
       if (abort.signal.aborted) return;
+      // Proxies limit the duration of a response, so the end of one that has lasted is no failure.
+      if (performance.now() - openedAtMs > retryMs) return open();
       setFeed((old) => ({ ...old, state: 'connecting', error: messageOf(error) }));
-      setTimeout(() => abort.signal.aborted || setAttempt(attempt + 1), 3000);
+      setTimeout(() => abort.signal.aborted || setAttempt(attempt + 1), retryMs);
     };
-    follow(path, abort.signal, (name, json) => {
+    const receive = (name: string, json: string): void => {
+      if (name === 'open') openedAtMs = performance.now();
       if (name === 'open') setFeed(({ events, leftOut }) => ({ events, leftOut, state: 'connected' }));
       if (name === 'event') pendingEvents.push({ ...JSON.parse(json), id: (lastId += 1) });
       if (name === 'left-out') setFeed((old) => ({ ...old, leftOut: old.leftOut + Number(JSON.parse(json).count) }));
-    }).then(() => fail('The node has ended the connection.'), fail);
+    };
+    const open = (): void => {
+      openedAtMs = Infinity;
+      follow(path, abort.signal, receive).then(() => fail('The node has ended the connection.'), fail);
+    };
+    open();
     return () => {
       abort.abort();
       clearInterval(timer);

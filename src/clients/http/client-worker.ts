@@ -21,10 +21,17 @@ const forwardedCodes = new Set(['invalid-value', 'unauthorized', 'not-found', 'c
 const finalCodes = new Set(['invalid-value', 'invalid-options', 'too-large']);
 
 /**
- * One item of a `work/settle` request: the result or error of a task, a renewal of its lease (`working`), or `stop` for
- * the whole worker.
+ * One item of a `work/settle` request: the result or error of a task, a renewal of its lease (`working`), or `stop` or
+ * `busy` for the whole worker.
  */
 type TaskUpdate = { readonly id: string } & Readonly<Record<string, unknown>>;
+
+interface RunningTask {
+  readonly abort: AbortController;
+  readonly ended: Promise<void>;
+  /** The id of the session that sent the task. */
+  readonly sessionId: string;
+}
 
 /**
  * Runs one call of `client.work`, with which a program outside the cluster handles job runs, stream records, calls or
@@ -34,16 +41,20 @@ type TaskUpdate = { readonly id: string } & Readonly<Record<string, unknown>>;
  * The worker reads tasks from the event stream of `work/take`, and reconnects unless the request is a poll, that is,
  * has `limit` or `wait`. For each task it runs the handler, renews the lease every third of its length, and sends the
  * outcome to `work/settle`. Tasks outlive the connection that delivered them.
+ *
+ * A node keeps a *session* for the worker, which a reconnect resumes. If the session has ended, the worker gets a new
+ * one, and reports there how many tasks it still has from earlier ones (`busy`), so that it gets no more than it can run.
  */
 export class ClientWorker {
   readonly #requests: ConsoleRequests;
   readonly #request: WorkRequest;
   readonly #handler: (task: ClientTask) => unknown;
   readonly #options: WorkOptions;
-  readonly #running = new Map<string, { readonly abort: AbortController; readonly ended: Promise<void> }>();
+  readonly #concurrency: number;
+  readonly #running = new Map<string, RunningTask>();
   /**
-   * Resumes the tasks that wait because `concurrency` handlers are running. A new connection can deliver tasks while
-   * those of the previous one still run.
+   * Resumes the tasks that wait because `concurrency` handlers are running. A node of 0.3.0 sends tasks on a new
+   * connection while those of the previous one still run.
    */
   readonly #waiting: (() => void)[] = [];
   readonly #random = createNodeRandom();
@@ -53,6 +64,12 @@ export class ClientWorker {
   #leaseMs = 0;
   /** Number of reconnects since a node last accepted the request. It sets the backoff. */
   #failures = 0;
+  /** The id from the last event `ready`. */
+  #sessionId = '';
+  /** The id of the session's last task, or of the session until it has sent one. */
+  #lastId = '';
+  /** The number of tasks from earlier sessions that the current one knows of. */
+  #reportedBusy = 0;
 
   constructor(
     requests: ConsoleRequests,
@@ -66,7 +83,8 @@ export class ClientWorker {
     this.#request = request;
     this.#handler = handler;
     this.#options = options;
-    this.#freeCount = request.concurrency ?? Number(readField(request, 'limit') ?? 1);
+    this.#concurrency = request.concurrency ?? Number(readField(request, 'limit') ?? 1);
+    this.#freeCount = this.#concurrency;
   }
 
   get #isStopping(): boolean {
@@ -77,7 +95,7 @@ export class ClientWorker {
     const isPoll = ['limit', 'wait', 'waitMs'].some((name) => readField(this.#request, name) !== undefined);
     try {
       while (!this.#isStopping) {
-        await this.#receiveTasks().catch((error: unknown) => {
+        await (isPoll ? this.#receiveTasks() : this.#resume()).catch((error: unknown) => {
           // Only a long-running worker that a node has accepted at least once reconnects.
           if (isPoll || this.#leaseMs === 0) throw error;
           this.#report(error);
@@ -90,27 +108,61 @@ export class ClientWorker {
     }
   }
 
-  async #receiveTasks(): Promise<void> {
+  async #resume(): Promise<void> {
+    try {
+      await this.#receiveTasks({ resume: this.#lastId, busy: Math.min(this.#running.size, this.#concurrency) });
+    } catch (error) {
+      // A node of 0.3.0 rejects these fields.
+      if (readField(error, 'code') !== 'invalid-options') throw error;
+      await this.#receiveTasks();
+    }
+  }
+
+  async #receiveTasks(resumption?: { readonly resume: string; readonly busy: number }): Promise<void> {
     const { signal } = this.#options;
     const connection = new AbortController();
     let unlisten: (() => void) | undefined;
+    let lastEvent: string | undefined;
     // The node sends these events: `ready` when it has accepted the request, `task` for each task, `cancel` to withdraw
     // a task, and `failed` with an error that ends the response.
     const receive = (name: string, json: string): void => {
       const data: WorkTask & { readonly leaseMs: number } = JSON.parse(json);
+      lastEvent = name;
       if (name === 'failed') throw bodyToError(data);
       if (name === 'cancel') this.#running.get(data.id)?.abort.abort(lostError());
       else if (name === 'task') {
         const abort = new AbortController();
-        this.#running.set(data.id, { abort, ended: this.#runTask(data, abort) });
+        this.#lastId = data.id;
+        this.#running.set(data.id, { abort, ended: this.#runTask(data, abort), sessionId: this.#sessionId });
       } else if (name === 'ready') {
         [this.#leaseMs, this.#failures] = [data.leaseMs, 0];
+        if (data.id !== this.#sessionId) {
+          [this.#sessionId, this.#lastId, this.#reportedBusy] = [data.id, data.id, resumption?.busy ?? 0];
+          this.#reportBusy();
+        }
         // When the user stops the worker, ask the node to end the response. Closing the connection here could lose a
         // task that is in transit. In this event, `id` identifies the worker and not a task.
         unlisten = signal && onAbort(signal, () => void this.#sendUpdate({ id: data.id, stop: true }, connection));
       }
     };
-    await this.#requests.follow('work/take', toBody(this.#request), connection, receive).finally(() => unlisten?.());
+    try {
+      await this.#requests.follow('work/take', toBody({ ...this.#request, ...resumption }), connection, receive);
+    } catch (error) {
+      // Proxies limit the duration of a response. That is no failure, because the next one resumes it.
+      const isCut = lastEvent !== undefined && lastEvent !== 'failed' && readField(error, 'code') === 'link-lost';
+      if (!isCut || resumption === undefined) throw error;
+    } finally {
+      unlisten?.();
+    }
+  }
+
+  /** Frees the places of the tasks from earlier sessions that have ended. */
+  #reportBusy(): void {
+    if (this.#reportedBusy === 0 || this.#isStopping) return;
+    const busy = [...this.#running.values()].filter(({ sessionId }) => sessionId !== this.#sessionId).length;
+    if (busy >= this.#reportedBusy) return;
+    this.#reportedBusy = busy;
+    this.#sendWithRetries({ id: this.#sessionId, busy }).catch((error: unknown) => this.#report(error));
   }
 
   async #runTask(task: WorkTask, abort: AbortController): Promise<void> {
@@ -136,6 +188,7 @@ export class ClientWorker {
       await this.#sendUpdate({ id, error, ...(forwardedCodes.has(code) && { code, details }) }, abort);
     }
     this.#running.delete(id);
+    this.#reportBusy();
     this.#freeCount += 1;
     this.#waiting.shift()?.();
   }

@@ -71,6 +71,8 @@ export interface ProxyJob extends DefinedJob {
    * node is already claiming may still arrive.
    */
   setConcurrency(concurrency: number): void;
+  /** Sets the concurrency to 0, and waits up to a second for the runs that the node is already claiming. */
+  pause(): Promise<void>;
 }
 
 /**

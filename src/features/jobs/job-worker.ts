@@ -2,8 +2,9 @@ import type { Subscription } from 'rxjs';
 import { unlessAborted } from '../../base/abort-listener.js';
 import { after, type CancelTimer } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
+import { Listeners } from '../../base/listeners.js';
 import { retryWhile } from '../../base/time/retry.js';
-import { endsInTime } from '../../base/time/waiting.js';
+import { endsInTime, nextTurn, waitUntil } from '../../base/time/waiting.js';
 import { dueNowMs } from '../../base/time/cautious-time.js';
 import type { PartialLag } from '../../host/lags.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
@@ -63,6 +64,7 @@ export class JobWorker {
   readonly #activeAttempts = new Map<JobAttempt, RegistrySession>();
   /** Measures how long the oldest run has been waiting. */
   readonly #age = new WaitingAge();
+  readonly #boardListeners = new Listeners<void>();
   /** The claims from the job's stream in the current session. Undefined until the runs have moved. */
   #streamClaims: StreamClaims | undefined;
   /** When the watch last delivered an event. */
@@ -102,7 +104,21 @@ export class JobWorker {
 
   setConcurrency(concurrency: number): void {
     this.#job.concurrency = concurrency;
+    // The leader must learn of a lower concurrency before it gets an outcome, which makes it claim the next run.
+    this.#streamClaims?.refresh();
     this.#job.clock.afterTurn(() => runOutside(() => this.#wake()));
+  }
+
+  /** Sets the concurrency to 0, and waits a limited time until the claims in flight have reached their handlers. */
+  async pause(): Promise<void> {
+    const { clock } = this.#job;
+    this.setConcurrency(0);
+    const hasClaims = (): boolean => this.#boardRevision >= this.#requiredRevision;
+    const claimed = Promise.allSettled([this.#activeWork, this.#streamClaims?.lastPoll]).then(() =>
+      waitUntil(clock, tickMs, hasClaims, (check) => this.#boardListeners.add(check)),
+    );
+    await endsInTime(clock, tickMs, claimed);
+    await nextTurn(clock);
   }
 
   /**
@@ -193,6 +209,7 @@ export class JobWorker {
         if (event.type === 'snapshot') this.#requiredRevision = 0;
         this.#syncClaims();
         this.#checkSchedule();
+        this.#boardListeners.tell();
         clock.afterTurn(() => this.#wake());
       },
       error: (error: unknown) => this.#warn(error),

@@ -108,7 +108,11 @@ export class NodeJobs implements Jobs {
       isolation: new RunIsolation(this.#deps.clock),
       handler: (run, controls) => handler(Object.assign(run, controls)),
     });
-    return { stop: () => worker.stop(), setConcurrency: (concurrency) => worker.setConcurrency(concurrency) };
+    return {
+      stop: () => worker.stop(),
+      setConcurrency: (concurrency) => worker.setConcurrency(concurrency),
+      pause: () => worker.pause(),
+    };
   }
 
   /** Finds a run that a proxy has left to `holder` with `detach`, unless that lease has ended. */

@@ -77,12 +77,12 @@ async function settle(entries: readonly SettleEntry[], request: OperationRequest
  * `working` is true exactly if the task continues.
  */
 function readEntry(entry: SettleEntry): SettleEntry {
-  const { result, error, code, details, stop } = entry;
+  const { result, error, code, details, stop, busy } = entry;
   const progress = entry.progress ?? undefined;
   const working = entry.working === true || progress !== undefined;
-  const requestedActions = [(result ?? null) !== null, error !== undefined, working, stop];
+  const requestedActions = [(result ?? null) !== null, error !== undefined, working, stop, busy !== undefined];
   if (requestedActions.filter(Boolean).length > 1) {
-    throw new ClusterError('invalid-options', 'give only one of result, error, working and stop for a task');
+    throw new ClusterError('invalid-options', 'give only one of result, error, working, stop and busy for a task');
   }
   if (error === undefined && (code ?? details) !== undefined) {
     throw new ClusterError('invalid-options', 'code and details need error');

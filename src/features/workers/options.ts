@@ -11,6 +11,8 @@ import { names, optional, required, unchecked, uncheckedFields } from '../../hos
 /** Maximum number of tasks of one worker, and therefore of the entries in one renewal. */
 const tasksMax = 1000;
 
+const busyCount = count({ min: 0, max: tasksMax });
+
 /** The body of `take`. */
 export const takeFields = fields({
   job: optional('run this job'),
@@ -28,13 +30,15 @@ export const takeFields = fields({
   leaseMs: optional('the time to settle or renew a task', duration({ defaultValue: '30s', min: '1s', max: '12h' })),
   limit: optional('end the response after this many tasks', count({ max: tasksMax })),
   waitMs: optional('end the response after the first tasks, or after this time', duration({ min: '1s', max: '1h' })),
+  resume: optional('resume after the event with this id; empty in the first request', text({ min: 0, max: 1024 })),
+  busy: optional('the number of tasks that the worker still has from earlier responses', busyCount),
 });
 
 /** A worker's request for work. */
 export type Take = Resolved<typeof takeFields>;
 
 const entryFields = fields({
-  id: required('the id of a task, or for stop that of the event ready', text({ max: 1024 })),
+  id: required('the id of a task, or for stop and busy that of the event ready', text({ max: 1024 })),
   result: optional('the result of the task', data()),
   error: optional('fails the attempt with this message'),
   code: optional('the code of the error', choice(['invalid-value', 'unauthorized', 'not-found', 'conflict'])),
@@ -42,6 +46,7 @@ const entryFields = fields({
   working: optional('renews the lease', boolean()),
   progress: optional('renews the lease, and stores the progress of a run', data()),
   stop: optional('ends the response of take', boolean()),
+  busy: optional('lowers the busy of take', busyCount),
 });
 
 /** A worker's report on one task. */

@@ -1,17 +1,21 @@
 import { weighPatterns } from '../../cluster/access/pattern-size.js';
+import { onAbort } from '../../base/abort-listener.js';
 import { ClusterError } from '../../base/errors.js';
 import { estimateMutableBytes } from '../../base/heap-bytes.js';
 import { Listeners } from '../../base/listeners.js';
-import { waitUntil } from '../../base/time/waiting.js';
+import { toJson } from '../../base/plain-json.js';
+import { waitUntil, within } from '../../base/time/waiting.js';
+import type { CancelToken } from '../../base/cancel.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { usageOf } from '../../host/node-usage.js';
-import { Live } from '../../host/operations/live.js';
+import { Live, type SendEvents } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
 import type { SettledTask, WorkTask } from './api.js';
 import { settleLeasedRun } from './leased-runs.js';
 import type { SettleEntry, Take } from './options.js';
 import { PendingOutcomes } from './pending-outcomes.js';
-import { type NodeStatus, workersContract } from './wires.js';
+import { responseToChunks, writeChunks } from './response-relay.js';
+import { type NodeStatus, type Resumption, workersContract } from './wires.js';
 import { readWorkId, toWorkName } from './work-permissions.js';
 import { prepareSource, type WorkSource } from './work-sources.js';
 import { WorkerSession } from './worker-session.js';
@@ -27,13 +31,16 @@ const taskBytes = 2048;
 const estimatedBytesMax = 16 * 1024 * 1024;
 /** Time that the sources get at shutdown to store the last outcomes. */
 const storeTimeoutMs = 2000;
+/** Time that the node of a session has to resume it. After that, the worker gets a new session on this node. */
+const resumeTimeoutMs = 2000;
 
 /**
  * The workers that are connected to this node, or that still hold leases from it. A *worker* is a program that takes
  * tasks over HTTP, and holds each under a *lease*, a time limit, until it reports the outcome with `settle`.
  *
  * Each `take` request creates a `WorkerSession`, which sends the tasks, and attaches it to a *source*, which produces
- * them: a job, a stream consumer, a service or a group of the bus.
+ * them: a job, a stream consumer, a service or a group of the bus. A request with `resume` instead continues the
+ * worker's session, on whichever node that is.
  */
 export class NodeWorkers {
   readonly #host: FeatureHost;
@@ -50,11 +57,62 @@ export class NodeWorkers {
     this.#pending = new PendingOutcomes(host.parts.clock);
     host.rpc.register(workersContract, {
       settle: ({ user, tasks }) => Promise.all(tasks.map((entry) => this.#settleEntry(entry, user))),
+      resume: (resumption, { signal }) => {
+        const run = this.#resumeHere(resumption);
+        return run === undefined ? [] : responseToChunks(run, signal);
+      },
     });
   }
 
   /** Handles a `take` request. Resolves with the streaming response (`Live`) that delivers the tasks. */
-  async take(take: Take, { caller, options }: OperationRequest): Promise<Live<WorkTask>> {
+  async take(take: Take, request: OperationRequest): Promise<Live<WorkTask>> {
+    const run = (await this.#resume(take, request)) ?? (await this.#openSession(take, request));
+    return new Live(run, { hasOwnLimit: true });
+  }
+
+  /** Returns the response that continues the worker's session, or `undefined` if it needs a new session. */
+  async #resume(take: Take, { caller, options }: OperationRequest): Promise<SendEvents | undefined> {
+    const { resume: lastId = '', busy = 0 } = take;
+    if (lastId === '' || this.#host.stopping.aborted) return undefined;
+    const { node } = readWorkId(lastId);
+    const resumption = { user: caller.name, lastId, request: toRequestJson(take), busy };
+    return node === this.#host.name ? this.#resumeHere(resumption) : this.#resumeAt(node, resumption, options().cancel);
+  }
+
+  #resumeHere(resumption: Resumption): SendEvents | undefined {
+    const { epoch, worker } = readWorkId(resumption.lastId);
+    return epoch === this.#host.epoch ? this.#sessions.get(worker)?.resume(resumption) : undefined;
+  }
+
+  async #resumeAt(node: string, resumption: Resumption, clientGone?: CancelToken): Promise<SendEvents | undefined> {
+    const { rpc, stopping, parts } = this.#host;
+    if (!rpc.instances(workersContract.name).some((instance) => instance.node === node)) return undefined;
+    const abort = new AbortController();
+    const { signal } = abort;
+    signal.addEventListener(
+      'abort',
+      onAbort(stopping, () => abort.abort()),
+    );
+    clientGone?.listen(() => abort.abort());
+    // The worker recovers from any failure of the relay: it gets a new session, or resumes this one again.
+    const logFailure = (error: unknown): undefined => {
+      if (!signal.aborted) parts.logger.debug('the session of a worker is not relayed', { node, error });
+    };
+    const chunks = rpc.client(workersContract).resume(resumption, { node, signal })[Symbol.asyncIterator]();
+    const ready = (await within(parts.clock, resumeTimeoutMs, chunks.next()).catch(logFailure))?.value;
+    if (typeof ready !== 'string') {
+      abort.abort();
+      return undefined;
+    }
+    return async (send, end) => {
+      end.listen(() => abort.abort());
+      send(ready);
+      await writeChunks({ [Symbol.asyncIterator]: () => chunks }, send, parts.clock, signal).catch(logFailure);
+      abort.abort();
+    };
+  }
+
+  async #openSession(take: Take, { caller, options }: OperationRequest): Promise<SendEvents> {
     const host = this.#host;
     const { clock, logger, metrics } = host.parts;
     const { cancel: clientGone } = options();
@@ -75,6 +133,7 @@ export class NodeWorkers {
       metrics,
       id,
       user: caller.name,
+      request: toRequestJson(take),
       pending: this.#pending,
       // Called for each task. The permission is checked again, because it may have been revoked since `take`.
       admit: (value) => {
@@ -82,6 +141,7 @@ export class NodeWorkers {
         return reserveMemory(estimateMutableBytes(value, estimatedBytesMax, true));
       },
       onCapacity: (count) => source.setCapacity?.(count),
+      pause: () => source.pause?.(),
       onWithdrawn: () => source.withdraw?.(),
       onEnded: () => void this.#remove(id.worker, source).finally(release),
     });
@@ -92,9 +152,13 @@ export class NodeWorkers {
       session.close();
       throw error;
     }
-    // The response never runs if its client has disconnected or a quota refuses it, so the session is also closed here.
-    clientGone?.listen(() => session.close());
-    return new Live((send, end) => session.run(send, end), { hasOwnLimit: true });
+    // The response never runs if its client has disconnected or a quota refuses it, so the session is closed here then.
+    let hasRun = false;
+    clientGone?.listen(() => (hasRun ? undefined : session.close()));
+    return (send, end) => {
+      hasRun = true;
+      return session.run(send, end);
+    };
   }
 
   settleLeasedRun(entry: SettleEntry, user: string): Promise<SettledTask | undefined> {
@@ -103,7 +167,7 @@ export class NodeWorkers {
 
   /** Ends the responses, and waits until the workers have settled their tasks. */
   async drain(): Promise<void> {
-    for (const session of this.#sessions.values()) session.drain();
+    for (const session of this.#sessions.values()) session.handOver();
     await (this.#draining ??= this.#whenEmpty(this.#host.drainMs));
   }
 
@@ -141,6 +205,11 @@ export class NodeWorkers {
     const isEmpty = (): boolean => this.#sessions.size === 0;
     return waitUntil(this.#host.parts.clock, timeoutMs, isEmpty, (check) => this.#sessionEndListeners.add(check));
   }
+}
+
+/** A session is resumed only by the same request, because the worker's permissions were checked for that. */
+function toRequestJson({ resume: _resume, busy: _busy, ...take }: Take): string {
+  return toJson(take);
 }
 
 export function start(host: FeatureHost): NodeWorkers {

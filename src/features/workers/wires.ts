@@ -2,7 +2,7 @@
  * The interfaces between the HTTP operations for workers and the nodes that serve them. A worker may report the outcome
  * of a task (`settle`) to any node, which forwards it to the node from which the task was taken.
  */
-import { call, defineService } from '../../cluster/rpc/contract.js';
+import { call, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { FeatureHost, FeatureRef } from '../../host/feature.js';
 import type { Live } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
@@ -15,11 +15,26 @@ export interface NodeStatus extends SettledTask {
   readonly hasStopped?: true;
 }
 
-/** The service through which other nodes forward `settle`. Every node that has had a worker provides it. */
+/** A short server-sent event, or a part of a long one. */
+export type EventChunk = string | { readonly bytes: Uint8Array; readonly isLast: boolean };
+
+/** A worker's request to continue its session in a new response. */
+export interface Resumption {
+  readonly user: string;
+  /** The id of the last task that the worker has received, or that of its session if it has received none. */
+  readonly lastId: string;
+  /** The worker's `take` as JSON, without the fields that change between its requests. */
+  readonly request: string;
+  readonly busy: number;
+}
+
+/** The service through which other nodes forward a worker's requests. Every node that has had a worker provides it. */
 export const workersContract = defineService('scalebus.workers', {
   version: '1.0.0',
   methods: {
     settle: call<{ readonly user: string; readonly tasks: readonly SettleEntry[] }, readonly NodeStatus[]>(),
+    /** Yields the events of the new response, or nothing if the session cannot be resumed. 0.3.0 lacks this method. */
+    resume: stream<Resumption, EventChunk>(),
   },
 });
 

@@ -83,10 +83,13 @@ export function toWorkName(take: Take): WorkName {
   const { right: permission, needed: requiredFields, others: optionalFields } = kind;
   const missing = requiredFields.find((field) => take[field] === undefined);
   if (missing !== undefined) throw new ClusterError('invalid-options', `${requiredFields[0]} needs ${missing}`);
-  const allowedFields = new Set<string>([...requiredFields, ...optionalFields, 'concurrency', 'leaseMs']);
+  const allowedFields = new Set<string>([...requiredFields, ...optionalFields, 'concurrency', 'leaseMs', 'busy']);
+  // A poll has only one response.
+  if ((take.limit ?? take.waitMs) === undefined) allowedFields.add('resume');
   const extra = Object.keys(take).find((field) => !allowedFields.has(field) && readField(take, field) !== undefined);
   if (extra !== undefined) {
-    throw new ClusterError('invalid-options', `${requiredFields[0]} cannot be combined with ${extra}`);
+    const field = extra === 'resume' ? 'limit or wait' : requiredFields[0];
+    throw new ClusterError('invalid-options', `${field} cannot be combined with ${extra}`);
   }
   return {
     right: permission,

@@ -47,10 +47,12 @@ const forwardTimeoutMs = 60_000;
 /** An ordinary handler that offers its work to a session. */
 export interface WorkSource {
   /**
-   * Limits how many job runs are claimed, so that the `timeout` of a run does not elapse while it waits for a busy
-   * worker.
+   * Limits how many runs or records are fetched, so that none waits for a busy worker while another could have it, or
+   * while its `timeout` elapses.
    */
   setCapacity?(count: number): void;
+  /** Fetches no more work, and resolves when the work that was being fetched has been offered. */
+  pause?(): Promise<void>;
   /** Stops taking work. */
   withdraw?(): void;
   /** Releases the source. Called when every task has its outcome. */
@@ -102,8 +104,10 @@ async function prepareJob({ host, take, id }: SourceDeps): Promise<Attach> {
       if (outcome.kind === 'detached') return run.detach({ holder: outcome.holder, leaseMs, options });
       return outcome.kind === 'lost' ? run.lose() : toRunResult(outcome);
     });
+    job.setConcurrency(session.capacity);
     return {
       setCapacity: (count) => job.setConcurrency(count),
+      pause: () => job.pause(),
       withdraw: () => job.setConcurrency(0),
       stop: () => job.stop(),
     };
@@ -175,7 +179,7 @@ function consume(
     if (isReading) return;
     isReading = true;
     try {
-      while (session.isOpen && running.size < session.concurrency) {
+      while (session.isOpen && running.size < session.capacity) {
         const next = await events.next();
         if (next.done === true) return session.drain();
         const handled: Promise<void> = handle(next.value).finally(() => {
@@ -197,6 +201,7 @@ function consume(
     if (!isReading && events instanceof MergedIterator) events.pause();
   });
   return {
+    setCapacity: () => void read(),
     stop: async () => {
       cancelTimer();
       while (running.size > 0) await Promise.all(running);

@@ -10,13 +10,14 @@ import { ClusterError, errorText } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { Alarm } from '../../base/time/alarm.js';
 import { endsInTime, sleep } from '../../base/time/waiting.js';
-import { errorToBody, toMessage, toMessageAffixes } from '../../host/operations/live.js';
+import { errorToBody, type SendEvents, toMessage, toMessageAffixes } from '../../host/operations/live.js';
 import { writeJsonToSend } from '../../io/codec/json-writer.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { SettledTask, WorkTask } from './api.js';
 import type { SettleEntry, Take } from './options.js';
 import type { PendingOutcomes } from './pending-outcomes.js';
-import { toLeaseHolder, type WorkId, writeWorkId } from './work-permissions.js';
+import type { Resumption } from './wires.js';
+import { readWorkId, toLeaseHolder, type WorkId, writeWorkId } from './work-permissions.js';
 import { workerMetrics } from './worker-metrics.js';
 
 /** A task that a source offers to a worker. */
@@ -48,6 +49,8 @@ export interface SessionParts {
   readonly metrics: Metrics;
   readonly id: WorkId;
   readonly user: string;
+  /** The request that a `Resumption` must have. */
+  readonly request: string;
   /** Remembers outcomes while their source stores them, so that a worker can repeat its report. */
   readonly pending: PendingOutcomes;
   /**
@@ -55,8 +58,10 @@ export interface SessionParts {
    * the worker has no permission or quota for it.
    */
   readonly admit: (value: unknown) => () => void;
-  /** Called with the worker's concurrency minus the cancelled tasks that it still holds. */
+  /** Called when `capacity` has changed. */
   readonly onCapacity: (count: number) => void;
+  /** Stops the source, and resolves when it has offered the tasks that it was already fetching. */
+  readonly pause: () => Promise<void> | undefined;
   /** Called once, when the source must stop offering tasks. */
   readonly onWithdrawn: () => void;
   /** Called once, when the response has ended and no lease is left. */
@@ -65,6 +70,8 @@ export interface SessionParts {
 
 interface OpenTask extends Offer {
   readonly id: string;
+  /** The position among the offers, from 1. Tasks are sent in this order. */
+  readonly number: number;
   /** Resolves the offer with its outcome. Only the first call counts. */
   readonly end: (outcome: Outcome) => void;
   cancelLease?: CancelTimer;
@@ -83,10 +90,15 @@ const collectMs = 50;
 const slowClientPauseMs = 20;
 /** Maximum time that the response to a renewal waits for the progress to be stored. */
 const progressTimeoutMs = 500;
+/** Time for which a session waits for its worker to reconnect. It also delays the queued tasks of a dead worker. */
+const reconnectMs = 3000;
+/** Time in which the other nodes learn of a worker's new session, so that the old one can pass its queue on. */
+const successorMs = 250;
 
 /**
- * One streaming response of `take`, and the leases of its tasks, which outlive the response. A source calls `offer`,
- * `run` sends the tasks to the worker, and the worker's `settle` requests renew or end their leases.
+ * The streaming response of `take`, and the leases of its tasks, which outlive the response. A source calls `offer`,
+ * `run` sends the tasks to the worker, and the worker's `settle` requests renew or end their leases. If the request has
+ * `resume`, the session also outlives a broken response: it queues the offers until the worker resumes it in a new one.
  *
  * States, which only advance:
  * - `open`: accepts offers and sends them.
@@ -96,7 +108,8 @@ const progressTimeoutMs = 500;
  *
  * Invariants:
  * - Every offer gets exactly one outcome.
- * - At most `concurrency` tasks are leased. A lease starts when the task has been sent.
+ * - At most `concurrency` tasks are leased, less those that the worker has from earlier sessions (`busy`).
+ * - A lease starts when the task has been sent.
  * - An expired lease closes the session, so that a dead worker gets no more tasks.
  */
 export class WorkerSession {
@@ -116,11 +129,21 @@ export class WorkerSession {
   readonly #cancelled = new Set<OpenTask>();
   /** Drains the session when a long poll (`waitMs`) is over. */
   readonly #longPollTimer: Alarm;
+  /** Cancels the timer that closes the session if the worker does not resume it in time. */
+  #cancelClose: CancelTimer | undefined;
+  /** Number of tasks that the worker has from earlier sessions. It only falls, so reports may arrive in any order. */
+  #busyCount: number;
+  /** True from the end of a response until the next one, and at the end of a long poll. */
+  #isPaused = false;
+  /** The number of the last task to send. Finite once the node stops, and the worker has to move to another one. */
+  #lastNumberToSend = Infinity;
+  /** The last value that was passed to `onCapacity`. */
+  #notifiedCapacity: number;
   #state: 'open' | 'draining' | 'closed' | 'ended' = 'open';
   /** If set, the response ends with the event `failed` instead of `end`. */
   #failure: ClusterError | undefined;
   #offerCount = 0;
-  /** Writes to the response, and returns false if that is not possible now. Set only while `run` is sending. */
+  /** Writes to the response, and returns false if that is not possible now. Set only while a response is open. */
   #send: Send | undefined;
   /** Resumes the loop of `run`. */
   #wake: (() => void) | undefined;
@@ -129,7 +152,19 @@ export class WorkerSession {
     this.#request = take;
     this.#parts = parts;
     this.concurrency = Math.min(take.concurrency ?? take.limit ?? 1, take.limit ?? Infinity);
-    this.#longPollTimer = new Alarm(parts.clock, () => this.drain());
+    this.#longPollTimer = new Alarm(parts.clock, () => void this.#endLongPoll());
+    this.#busyCount = take.busy ?? 0;
+    this.#notifiedCapacity = this.capacity;
+  }
+
+  /** The number of tasks that the source may have with this session, including those that it has offered already. */
+  get capacity(): number {
+    if (this.#isPaused) return 0;
+    const { limit = Infinity } = this.#request;
+    // A cancelled task takes a place at the worker, although its source no longer counts it.
+    const places = this.concurrency - this.#busyCount - this.#cancelled.size;
+    const openCount = this.#waiting.size + this.#leased.size - this.#cancelled.size;
+    return Math.max(0, Math.min(places, openCount + limit - this.#offerCount));
   }
 
   get isOpen(): boolean {
@@ -147,40 +182,70 @@ export class WorkerSession {
     return outcome;
   }
 
-  /** Writes the response until the session is closed. `disconnected` is cancelled when the worker disconnects. */
-  async run(send: Send, disconnected: CancelToken): Promise<void> {
+  /**
+   * Writes a response until the session is closed or has another response. `disconnected` is cancelled when the worker
+   * disconnects. The leased tasks after `lastNumber` were lost with an earlier response, and are sent again.
+   */
+  async run(send: Send, disconnected: CancelToken, lastNumber = 0): Promise<void> {
     const { clock, id } = this.#parts;
     const { leaseMs, waitMs = Infinity } = this.#request;
-    const wait = (resolve: () => void): void => void (this.#wake = resolve);
-    disconnected.listen(() => this.close());
-    this.#send = send;
+    const isCurrent = (): boolean => this.#send === send;
+    [this.#send, this.#isPaused] = [send, false];
+    this.#cancelClose?.();
+    // This also wakes the loop of the previous response, which then ends.
+    this.#onChange();
+    disconnected.listen(() => (isCurrent() ? this.#disconnect() : undefined));
     this.#longPollTimer.set(clock.now() + waitMs);
     send(toMessage('ready', { id: writeWorkId(id, 0), leaseMs }));
-    while (this.#isSending) {
-      const [task] = this.#waiting;
-      if (task !== undefined && this.#leased.size < this.concurrency) await this.#deliver(task, send);
-      else if (task === undefined && !this.isOpen) this.close();
-      else await new Promise<void>(wait);
+    for (const task of this.#listLeasedAfter(lastNumber)) await this.#deliver(task, send);
+    for (const task of this.#cancelled) send(toMessage('cancel', { id: task.id }));
+    await this.#deliverQueued(send);
+    if (!isCurrent()) return;
+    this.#disconnect();
+    send(this.#failure ? toMessage('failed', errorToBody(this.#failure)) : toMessage('end', null));
+  }
+
+  /** Returns the response that continues this session, or `undefined` if the worker needs a new session. */
+  resume({ user, request, lastId, busy }: Resumption): SendEvents | undefined {
+    if (this.#request.resume === undefined || user !== this.#parts.user || request !== this.#parts.request) {
+      return undefined;
     }
-    this.#send = undefined;
-    if (!disconnected.cancelled) {
-      send(this.#failure ? toMessage('failed', errorToBody(this.#failure)) : toMessage('end', null));
+    const { task: lastNumber } = readWorkId(lastId);
+    if (this.isOpen && this.#lastNumberToSend === Infinity) {
+      this.#lowerBusy(busy);
+      return (send, disconnected) => this.run(send, disconnected, lastNumber);
     }
+    this.#disconnect(successorMs);
+    // The worker has never seen these tasks. They go back to the head of the queue, which is about to be passed on.
+    const queued = [...this.#waiting];
+    this.#waiting.clear();
+    for (const task of this.#listLeasedAfter(lastNumber)) {
+      if (!this.#isSending || this.#cancelled.has(task)) this.#endLease(task, createReturnedOutcome());
+      else {
+        task.cancelLease?.();
+        this.#leased.delete(task.id);
+        this.#waiting.add(task);
+      }
+    }
+    for (const task of queued) this.#waiting.add(task);
+    return undefined;
   }
 
   /**
-   * Applies a worker's report on one task: its outcome, a renewal (`working`), or `stop` for the whole session. It
+   * Applies a worker's report on one task: its outcome, a renewal (`working`), or `stop` or `busy` for the session. It
    * takes effect synchronously, so reports are applied in order.
    */
   async settle(entry: SettleEntry, user: string): Promise<SettledTask> {
-    const { id, progress } = entry;
+    const { id, progress, busy } = entry;
     const isSameUser = user === this.#parts.user;
+    const isForSession = entry.stop === true || busy !== undefined;
     // Task number 0 identifies the session itself.
-    if (isSameUser && entry.stop === true && id === writeWorkId(this.#parts.id, 0)) {
-      this.drain();
+    if (isSameUser && isForSession && id === writeWorkId(this.#parts.id, 0)) {
+      if (busy === undefined) this.drain();
+      else this.#lowerBusy(busy);
       return { id, status: 'ok' };
     }
-    const task = isSameUser && entry.stop !== true ? this.#leased.get(id) : undefined;
+    const task = isSameUser && !isForSession ? this.#leased.get(id) : undefined;
     if (task === undefined) return { id, status: 'lost' };
     const isCancelled = this.#cancelled.has(task);
     if (entry.working === true) this.#startOrRenewLease(task);
@@ -201,11 +266,23 @@ export class WorkerSession {
     this.#wake?.();
   }
 
+  /**
+   * Ends the response after the queued tasks, because the node stops. Calls and events are not stored, so a session that
+   * gets them stays open until its worker has another one, and then passes on those that have arrived meanwhile.
+   */
+  handOver(): void {
+    const { resume, service, group } = this.#request;
+    if (resume === undefined || (service ?? group) === undefined) return this.drain();
+    this.#lastNumberToSend = Math.min(this.#lastNumberToSend, this.#offerCount);
+    this.#wake?.();
+  }
+
   /** Ends the response immediately and returns the queued tasks. The leases stay. */
   close(failure?: ClusterError): void {
     if (!this.#isSending) return;
     this.drain();
     this.#state = 'closed';
+    this.#cancelClose?.();
     this.#failure ??= failure;
     for (const task of this.#waiting) task.end(createReturnedOutcome());
     this.#onChange();
@@ -239,7 +316,7 @@ export class WorkerSession {
         this.#waiting.delete(task);
         resolve(taskOutcome);
       };
-      const task: OpenTask = { ...offer, id, end };
+      const task: OpenTask = { ...offer, id, number: this.#offerCount, end };
       this.#waiting.add(task);
       unlisten = offer.signal && onAbort(offer.signal, (error) => this.#cancel(task, error));
       // End a long poll `collectMs` after its first task. `set` never postpones the timer, so later tasks do not extend
@@ -277,7 +354,50 @@ export class WorkerSession {
   }
 
   #notifyCapacity(): void {
-    if (this.isOpen) this.#parts.onCapacity(this.concurrency - this.#cancelled.size);
+    const { capacity } = this;
+    if (!this.isOpen || capacity === this.#notifiedCapacity) return;
+    this.#notifiedCapacity = capacity;
+    this.#parts.onCapacity(capacity);
+  }
+
+  #lowerBusy(count: number): void {
+    this.#busyCount = Math.min(this.#busyCount, count);
+    this.#onChange();
+  }
+
+  /** A run that is claimed and then returned would count towards the job's rate limit, so claims in flight are sent. */
+  async #endLongPoll(): Promise<void> {
+    this.#isPaused = true;
+    await this.#parts.pause();
+    this.drain();
+  }
+
+  /** Ends the current response. A session that can be resumed is closed only after `closeInMs`. */
+  #disconnect(closeInMs = reconnectMs): void {
+    const { clock } = this.#parts;
+    this.#send = undefined;
+    if (this.#request.resume === undefined) return this.close();
+    this.#isPaused = true;
+    this.#cancelClose?.();
+    if (this.#isSending) this.#cancelClose = clock.setTimer(after(clock.now(), closeInMs), () => this.close());
+    this.#onChange();
+  }
+
+  /** The leased tasks that were sent after the one with this number. */
+  #listLeasedAfter(number: number): readonly OpenTask[] {
+    return [...this.#leased.values()].filter((task) => task.number > number);
+  }
+
+  /** Sends the queued tasks as places become free, until this response has to end. */
+  async #deliverQueued(send: Send): Promise<void> {
+    const wait = (resolve: () => void): void => void (this.#wake = resolve);
+    while (this.#isSending && this.#send === send) {
+      const [task] = this.#waiting;
+      if (task === undefined && !this.isOpen) this.close();
+      else if ((task?.number ?? Infinity) > this.#lastNumberToSend) return;
+      else if (task && this.#leased.size + this.#busyCount < this.concurrency) await this.#deliver(task, send);
+      else await new Promise<void>(wait);
+    }
   }
 
   async #deliver(task: OpenTask, send: Send): Promise<void> {
@@ -286,11 +406,15 @@ export class WorkerSession {
     const untilMs = clock.now() + this.#request.leaseMs;
     try {
       const text = await writeJsonToSend(clock, { id: task.id, ...rest, value }, toMessageAffixes('task'));
-      while (this.#waiting.has(task) && !send(text)) {
+      const isDue = (): boolean => this.#send === send && (this.#waiting.has(task) || this.#leased.has(task.id));
+      while (isDue()) {
+        if (send(text)) {
+          this.#waiting.delete(task);
+          return this.#startOrRenewLease(task);
+        }
         if (clock.now() < untilMs) await sleep(clock, slowClientPauseMs);
         else this.close(new ClusterError('deadline-exceeded', 'the worker does not read its tasks'));
       }
-      if (this.#waiting.delete(task)) this.#startOrRenewLease(task);
     } catch (error) {
       task.end({ kind: 'failed', error: ClusterError.from(error, 'invalid-value') });
     }
@@ -330,11 +454,12 @@ export class WorkerSession {
     task.cancelLease?.();
     task.end(outcome);
     this.#leased.delete(task.id);
-    if (this.#cancelled.delete(task)) this.#notifyCapacity();
+    this.#cancelled.delete(task);
     this.#onChange();
   }
 
   #onChange(): void {
+    this.#notifyCapacity();
     this.#wake?.();
     if (this.#state !== 'closed' || this.#leased.size > 0) return;
     this.#state = 'ended';

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { ClusterError } from '../../../src/base/errors.js';
+import { sleep } from '../../../src/base/time/waiting.js';
 import { ClientWorker } from '../../../src/clients/http/client-worker.js';
 import { ConsoleRequests } from '../../../src/clients/http/console-requests.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -30,5 +32,55 @@ describe('a client worker that only receives retry', () => {
       errors.map((text) => text.includes('not confirmed')),
       [true, true],
     );
+  });
+});
+
+describe('a client worker whose responses are cut', () => {
+  /** Runs a worker against a node that gives these responses, and returns what the worker has sent and reported. */
+  async function run(responses: readonly (readonly string[] | ClusterError)[]) {
+    const sim = new SimCluster(1, ['a']);
+    const requests = new ConsoleRequests('http://127.0.0.1', {}, sim.simulator);
+    const [takes, entries, errors]: [unknown[], unknown[], string[]] = [[], [], []];
+    const stop = new AbortController();
+    requests.request = async (_path, body = '') => {
+      entries.push(...JSON.parse(body).tasks);
+      return JSON.parse('{"tasks": [{"status": "ok"}]}');
+    };
+    requests.follow = async (_path, body, _abort, receive) => {
+      const response = responses[takes.length];
+      if (response === undefined) return sleep(sim.simulator, 6000).then(() => stop.abort());
+      const { resume, busy } = JSON.parse(body);
+      takes.push([resume, busy]);
+      if (response instanceof ClusterError) throw response;
+      for (const [index, id] of response.entries()) {
+        receive(index === 0 ? 'ready' : 'task', JSON.stringify({ id, leaseMs: 30_000 }));
+      }
+      throw new ClusterError('link-lost', 'terminated');
+    };
+    const options = { signal: stop.signal, onError: ({ code }: ClusterError) => void errors.push(code) };
+    const handler = () => sleep(sim.simulator, 5000);
+    await sim.settle(new ClientWorker(requests, { job: 'work', concurrency: 2 }, handler, options).run());
+    return { takes, entries, errors };
+  }
+
+  it('resumes after its last task, and frees the places of an earlier session', async () => {
+    assert.deepEqual(await run([['one', 'x'], ['one'], ['two'], ['two']]), {
+      takes: [
+        ['', 0],
+        ['x', 1],
+        ['x', 1],
+        ['two', 1],
+      ],
+      entries: [{ id: 'x' }, { id: 'two', busy: 0 }],
+      errors: [],
+    });
+  });
+
+  it('omits the fields that a node of 0.3.0 rejects', async () => {
+    const { takes } = await run([new ClusterError('invalid-options', 'unknown option resume'), ['one']]);
+    assert.deepEqual(takes, [
+      ['', 0],
+      [undefined, undefined],
+    ]);
   });
 });

@@ -27,6 +27,7 @@ export interface Taken {
 /** Three simulated nodes. Workers take at `b` and settle at `c`, and programs use `a`. */
 export class WorkerSite extends Plant {
   user = 'all';
+  onTask: ((task: WorkTask) => void) | undefined;
   readonly #apps = new Map<string, ConsoleApp>();
   #optionsOf: (name: string) => NodeOptions = () => ({});
 
@@ -61,6 +62,7 @@ export class WorkerSite extends Plant {
       if (name === 'ready') taken.id = JSON.parse(json).id;
       else if (name === 'task') taken.tasks.push(JSON.parse(json));
       else taken.events.push(name);
+      if (name === 'task') this.onTask?.(JSON.parse(json));
       return true;
     };
     void answer.run(send, taken.gone).then(() => taken.gone.cancel());
@@ -85,7 +87,12 @@ export class WorkerSite extends Plant {
     return 'status' in answer ? answer.status : 200;
   }
 
-  #post(at: string, operation: string, body: object, gone = new CancelSource()): Promise<ConsoleResponse> {
+  #post(at: string, operation: string, body: object, gone?: CancelSource): Promise<ConsoleResponse> {
+    return this.settle(this.post(at, operation, body, gone));
+  }
+
+  /** Sends a request without advancing the simulation. */
+  post(at: string, operation: string, body: object, gone = new CancelSource()): Promise<ConsoleResponse> {
     const authorization = `Basic ${btoa(`${this.user}:${key}`)}`;
     const answer = this.#apps.get(at)?.respond({
       method: 'POST',
@@ -97,6 +104,6 @@ export class WorkerSite extends Plant {
       body: textToBytes(JSON.stringify(body)),
       gone,
     });
-    return this.settle(answer ?? assert.fail(at));
+    return answer ?? assert.fail(at);
   }
 }

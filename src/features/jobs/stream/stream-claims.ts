@@ -42,6 +42,8 @@ const triesBeforeWarning = 40;
  */
 export class StreamClaims {
   readonly session: RegistrySession;
+  /** Settles when the latest poll has ended, and the attempts for its claims have begun. */
+  lastPoll: Promise<void> | undefined;
   readonly #job: JobContext;
   readonly #claimingWorker: ClaimingWorker;
   readonly #workerId: string;
@@ -99,7 +101,7 @@ export class StreamClaims {
     const { paths, clock } = this.#job;
     const isNeeded = (): boolean => !this.#isDone;
     while (this.session.isValid && isNeeded()) {
-      await this.#retry(() => this.#poll(), isNeeded);
+      await this.#retry(() => (this.lastPoll = this.#poll()), isNeeded);
       // The leader often confirms the outcomes of attempts at the same moment as it responds to the poll. Yield one
       // turn, so that those attempts return their fences first, and the next poll can offer them instead of creating
       // new ones.
