@@ -1,5 +1,6 @@
 import type { Clock } from '../base/clock.js';
 import type { ErrorCode } from '../base/errors.js';
+import { errorCodeToStatus } from '../base/http-status.js';
 import { toJson } from '../base/plain-json.js';
 import { errorToBody } from '../host/operations/live.js';
 import { findPageJson } from '../host/operations/paging.js';
@@ -8,34 +9,10 @@ import { writeResponseToSend } from '../io/codec/json-writer.js';
 import { textToBytesInSlices } from '../io/codec/utf8-builder.js';
 import type { PlainResponse } from './http-message.js';
 
-/** The HTTP status of each error code. Codes that are not listed are server errors (500). */
-const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
-  'invalid-options': 400,
-  'invalid-topic': 400,
-  'invalid-value': 400,
-  unauthorized: 403,
-  'not-found': 404,
-  'no-responders': 404,
-  conflict: 409,
-  'group-conflict': 409,
-  incompatible: 409,
-  'in-use': 409,
-  'too-large': 413,
-  overloaded: 429,
-  remote: 502,
-  'link-lost': 502,
-  'not-executed': 503,
-  stopped: 503,
-  'not-started': 503,
-  unavailable: 503,
-  'quorum-lost': 503,
-  'deadline-exceeded': 504,
-};
-
 /** Converts an error to a JSON response. Its field `ran` says whether the work may have been done. */
 export function errorToResponse(error: unknown): PlainResponse {
   const body = errorToBody(error);
-  return jsonResponse({ error: body }, statuses[body.code] ?? 500);
+  return jsonResponse({ error: body }, errorCodeToStatus(body.code));
 }
 
 export function jsonResponse(value: unknown, status = 200): PlainResponse {

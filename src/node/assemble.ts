@@ -319,6 +319,7 @@ function createLinks(
       metrics,
       unread: environment.unread,
       createEngine,
+      createWebSocketDetector: options.createWebSocketDetector,
     },
     withKeyRing(membership.keyRing, {
       authenticate: options.authenticate,

@@ -8,6 +8,7 @@ import { rollouts } from '../features/rollouts/feature.js';
 import { shared } from '../features/shared/feature.js';
 import type { NodeEnvironment } from '../host/environment.js';
 import type { FeatureRef } from '../host/feature.js';
+import { createWebSocketDetector } from '../io/transport/websocket-detector.js';
 import { partsOf } from '../state/placement/feature.js';
 import { registry } from '../state/registry/feature.js';
 import { resources } from '../state/resources/feature.js';
@@ -46,7 +47,7 @@ class AssembledNode extends AssembledCore<ResolvedNodeOptions> implements Cluste
 
   constructor(environment: NodeEnvironment, options: ResolvedNodeOptions) {
     // The login callback needs the host, which needs the options, so the host is passed as a getter.
-    const withLogins = withRsocketLogins(options, () => host);
+    const withLogins = withRsocketLogins({ ...options, createWebSocketDetector }, () => host);
     const host: NodeHost<ResolvedNodeOptions> = new NodeHost(environment, withLogins, [
       guestStreams,
       ...features,

@@ -11,7 +11,8 @@ describe('the code blocks in the docs', () => {
   it('are of a kind that a test checks', () => {
     const kinds = /^(ts run(=\S+)?|ts check|js load|text( of=\S+)?|sh|yaml( part| foreign| registry)?|java|)$/;
     // Tests among those with servers run the programs and files of these pages.
-    const run = /\/(?:(?:write-a-device|workers)\.md:\d+ python|languages\.md:\d+ (?:python|go)|opc-ua\.md:\d+ json)$/;
+    const run =
+      /\/(?:(?:write-a-device|workers)\.md:\d+ python|languages\.md:\d+ (?:python|go|js)|opc-ua\.md:\d+ json)$/;
     const others = blocks.filter(({ place, info }) => !run.test(`${place} ${info}`));
     assert.deepEqual(
       others.filter(({ info }) => !kinds.test(info)).map(({ place, info }) => `${place} ${info}`),

@@ -78,6 +78,8 @@ export interface LinkPeer extends NodeId {
   readonly capabilities: ReadonlySet<string>;
   /** The data MIME type from the SETUP frame of an RSocket client. Undefined for other roles. */
   readonly dataType?: string;
+  /** @internal True for an RSocket client that sends ScaleCube's headers in place of composite metadata. */
+  readonly isScalecube?: boolean;
   /**
    * @internal Throws `unauthorized` unless the peer's login may call the service. A token may allow less than its
    * account.

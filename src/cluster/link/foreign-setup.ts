@@ -5,7 +5,7 @@ import { connectionErrorCodes } from './machine/frame.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
 import type { AccountLogin, LinkOptions, RsocketClient } from './link-options.js';
 import type { RsocketLink } from './rsocket-link.js';
-import { compositeMime, linkMime } from './stream-kinds.js';
+import { compositeMime, linkMime, scalecubeMime } from './stream-kinds.js';
 import type { GuessLimit } from '../access/guess-limit.js';
 
 /**
@@ -32,13 +32,14 @@ export class ForeignSetup {
 
   /** Returns `'wait'` while a login is being checked. The SETUP is then accepted or refused later, through the link. */
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal {
-    if (setup.metadataMime === linkMime) return 'accept';
+    // A web page can open a WebSocket to a node on loopback, which needs no key. So the scalebus handshake is TCP only.
+    if (setup.metadataMime === linkMime && link.connection.isWebSocket !== true) return 'accept';
     const { authenticate, logIn } = this.#options;
     const { rejectedSetup, unsupportedSetup } = connectionErrorCodes;
     if (authenticate === undefined && logIn === undefined) {
       return this.#refusal(rejectedSetup, 'this node accepts no RSocket clients: set rsocketAccounts or authenticate');
     }
-    if (setup.metadataMime !== compositeMime) {
+    if (setup.metadataMime !== compositeMime && setup.metadataMime !== scalecubeMime) {
       return this.#refusal(unsupportedSetup, `metadata must be ${compositeMime}`);
     }
     const { remote, certificate } = link.connection;
@@ -46,7 +47,7 @@ export class ForeignSetup {
     const client = { remote, certificate, metadataMime, dataMime, metadata, data };
     const pendingLogin = logIn?.(client).then((login) => ({ ...login, name: toLinkName(login.account, link) }));
     void (pendingLogin ?? this.#callAuthenticate(link, client)).then(
-      (login) => (login === undefined ? this.#reject(link, 'not authenticated') : this.#admit(link, login, dataMime)),
+      (login) => (login === undefined ? this.#reject(link, 'not authenticated') : this.#admit(link, login, setup)),
       (error: unknown) => this.#reject(link, withoutCode(errorText(error))),
     );
     return 'wait';
@@ -80,7 +81,7 @@ export class ForeignSetup {
     this.#cleanups.delete(link);
   }
 
-  #admit(link: RsocketLink, { watch, ...login }: ForeignLogin, dataType: string): void {
+  #admit(link: RsocketLink, { watch, ...login }: ForeignLogin, setup: Setup): void {
     if (link.isEnded) return;
     const refusal = this.#owner.findRefusal(login.name) ?? this.#registerWithAccount(link, login.account);
     if (refusal !== undefined) return this.#reject(link, refusal);
@@ -95,8 +96,9 @@ export class ForeignSetup {
       wireVersion: 0,
       capabilities: new Set<string>(),
     } as const;
-    this.#owner.bringUp(link, { ...peer, dataType });
+    this.#owner.bringUp(link, { ...peer, dataType: setup.dataMime, isScalecube: setup.metadataMime === scalecubeMime });
     link.acceptSetup();
+    link.connection.onAuthenticated?.();
     // `watch` calls back when the login expires or is revoked.
     const unwatch = watch?.(() => link.close('closed', 'the login has ended'));
     if (unwatch !== undefined) this.#addCleanup(link, unwatch);

@@ -17,6 +17,7 @@ import {
   UnauthenticatedLimit,
   type UnauthenticatedLimitDeps,
 } from '../../io/transport/unauthenticated-limit.js';
+import type { createWebSocketDetector } from '../../io/transport/websocket-detector.js';
 import type { GuessLimit } from '../access/guess-limit.js';
 
 export interface LinkAcceptorDeps extends UnauthenticatedLimitDeps {
@@ -27,6 +28,8 @@ export interface LinkAcceptorDeps extends UnauthenticatedLimitDeps {
   readonly errorLog: LinkErrorLog;
   /** Rate-limits wrong keys and passwords. */
   readonly guesses: GuessLimit;
+  /** Without it, RSocket clients must use TCP. */
+  readonly createWebSocketDetector?: typeof createWebSocketDetector | undefined;
 }
 
 /** The owner of the links. */
@@ -54,6 +57,8 @@ export class LinkAcceptor {
   readonly #options: LinkOptions;
   readonly #owner: LinkAcceptorOwner;
   readonly #foreignSetup: ForeignSetup;
+  /** Lets a connection use WebSocket. Only a node that accepts RSocket clients has it. */
+  readonly #detectWebSocket: ((connection: Connection) => Connection) | undefined;
   readonly #pendingHellos = new Map<RsocketLink, HelloAcceptor>();
   readonly #unauthenticatedLimit: UnauthenticatedLimit;
   /** For each peer whose hello `#deferHello` has deferred, the function that decides it. */
@@ -65,6 +70,11 @@ export class LinkAcceptor {
     this.#owner = owner;
     const { pendingHellosMax: connectionsMax, helloTimeoutMs: timeoutMs } = this.#options;
     this.#unauthenticatedLimit = new UnauthenticatedLimit(deps, { port: 'cluster', connectionsMax, timeoutMs });
+    const { logIn, authenticate, helloBytesMax: unauthenticatedBytesMax } = this.#options;
+    // The hook `authenticate` may trust an address or a certificate, which a browser lends to every page that it shows.
+    const detection = { unauthenticatedBytesMax, allowsBrowsers: logIn !== undefined };
+    this.#detectWebSocket =
+      (logIn ?? authenticate) === undefined ? undefined : deps.createWebSocketDetector?.(deps, detection);
     this.#foreignSetup = new ForeignSetup(this.#options, deps.guesses, {
       findRefusal: (name) => {
         if (this.#isNameTaken(name, 'stock')) return 'the name is taken';
@@ -91,7 +101,7 @@ export class LinkAcceptor {
       return;
     }
     hub.metrics.count('accepted');
-    const link = hub.create(connection, false);
+    const link = hub.create(this.#detectWebSocket?.(connection) ?? connection, false);
     link.unauthenticatedEntry = unauthenticated;
     const helloDeps = { ...hello, guesses, errorLog, remote };
     this.#pendingHellos.set(

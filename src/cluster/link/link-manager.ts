@@ -32,11 +32,11 @@ import type { LinkOptions } from './link-options.js';
 import { LinkWatch } from './link-watch.js';
 import { type DialTarget, PeerDialer } from './peer-dialer.js';
 import type { RsocketLink } from './rsocket-link.js';
-import { LinkAcceptor } from './link-acceptor.js';
+import { LinkAcceptor, type LinkAcceptorDeps } from './link-acceptor.js';
 import { judgeHello } from './tie-break.js';
 import type { GuessLimit } from '../access/guess-limit.js';
 
-export interface LinkManagerDeps {
+export interface LinkManagerDeps extends Pick<LinkAcceptorDeps, 'createWebSocketDetector'> {
   /** This node; `address` is the one that others dial. */
   readonly self: Omit<Introduction, 'role'>;
   readonly clock: Clock;

@@ -28,5 +28,7 @@ export function findKind(byte: number): string | undefined {
 export const linkMime = 'application/x.scalebus-link';
 /** Metadata MIME type of other RSocket clients: composite metadata. */
 export const compositeMime = 'message/x.rsocket.composite-metadata.v0';
+/** Metadata MIME type of ScaleCube clients, which keep the default of rsocket-java. */
+export const scalecubeMime = 'application/binary';
 /** Data MIME type of SETUP between nodes; each kind defines its own format. */
 export const bytesMime = 'application/octet-stream';

@@ -115,18 +115,19 @@ export function writeCompositeMetadata(request: Omit<RsocketRequest, 'route'> & 
  * True if an entry's type is a header name. A header is sent as an entry with its name as the type; real media types
  * contain a slash.
  */
-function isHeader(type: string): boolean {
+export function isHeader(type: string): boolean {
   return type.length <= nameBytesMax && /^[!-.0-~]+$/.test(type);
 }
 
-/**
- * Parses the first tag of the routing metadata: `service/method`, `service/instance/method` or `service.method`. An
- * empty `instanceId` means any instance.
- */
+/** Parses the first tag of the routing metadata. */
 function readRoute(content: Uint8Array): Route | undefined {
   const reader = new ByteReader(content);
   const tag = latin1(reader.bytes(reader.u8()));
-  if (!reader.ok) return undefined;
+  return reader.ok ? findRoute(tag) : undefined;
+}
+
+/** Parses `service/method`, `service/instance/method` or `service.method`. An empty `instanceId` means any instance. */
+export function findRoute(tag: string): Route | undefined {
   const words = tag.split('/').filter((word) => word !== '');
   const [first = '', second = '', third] = words;
   if (third !== undefined) return { service: first, instanceId: second, method: third };

@@ -1,17 +1,20 @@
 import { Duplex } from 'node:stream';
 import type { Connection } from './connections.js';
 
-/** Wraps a connection in a Node.js `Duplex`, so that TLS can run over it. Closing either one closes the other. */
+/** Wraps a connection in a Node.js `Duplex`, so that TLS or HTTP can run over it. Closing either one closes the other. */
 export function connectionToDuplex(connection: Connection): Duplex {
   let pendingWriteCallback: (() => void) | undefined;
+  const write = (chunk: Uint8Array, done: () => void): void => {
+    connection.write(chunk);
+    if (connection.bufferedBytes === 0) done();
+    else pendingWriteCallback = done;
+  };
   const duplex = new Duplex({
     allowHalfOpen: false,
     read: () => connection.resume(),
-    write: (chunk: Uint8Array, _encoding, done) => {
-      connection.write(chunk);
-      if (connection.bufferedBytes === 0) done();
-      else pendingWriteCallback = done;
-    },
+    write: (chunk: Uint8Array, _encoding, done) => write(chunk, done),
+    // Chunks that were written while the stream was corked take one system call.
+    writev: (chunks: { chunk: Uint8Array }[], done) => write(Buffer.concat(chunks.map(({ chunk }) => chunk)), done),
     final: (done) => {
       connection.end();
       done();

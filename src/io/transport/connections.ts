@@ -94,6 +94,10 @@ export interface Connection {
 export interface InnerConnection extends Connection {
   /** True if the peer closed first, with a TCP FIN and not a reset. */
   readonly wasClosedByPeer?: boolean;
+  /** True if the peer has opened a WebSocket on a port that also serves plain TCP. */
+  readonly isWebSocket?: boolean;
+  /** Lifts the connection's own limits for an unauthenticated peer. */
+  onAuthenticated?(): void;
 }
 
 /** The certificate of the other side of a TLS connection. */

@@ -1,10 +1,13 @@
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import type { Clock } from '../../base/clock.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.js';
+import { createWebSocketUpgrade, type UpgradeExit } from './websocket-layer.js';
 
-/** Size of the length prefix that each RSocket frame has over TCP. */
-const lengthBytes = 3;
+/** The length prefix of an RSocket frame over TCP has three bytes. */
 const frameBytesMax = 0xff_ffff;
 
 /**
@@ -24,6 +27,30 @@ export function dialRsocketWebsocket(url: string, timeoutMs: number): Promise<Co
   });
 }
 
+/** Accepts a WebSocket on a stream, and passes on a connection that presents the same byte stream as one over TCP. */
+export type RsocketUpgrade = (stream: Duplex, remote: string, exit: UpgradeExit<Connection>) => void;
+
+/** Creates the server's side of RSocket over WebSocket. It accepts every path. */
+export function createRsocketUpgrade(clock: Clock, allowsBrowsers: boolean): RsocketUpgrade {
+  const upgrade = createWebSocketUpgrade(clock, {
+    protocols: [],
+    path: undefined,
+    allowsOrigin: (origin, headers) => allowsBrowsers || !isBrowser(origin, headers),
+    originRefusal: 'a web page can connect only to a node with the option rsocketAccounts',
+    frameBytesMax,
+  });
+  return (stream, remote, { pass, refuse }) =>
+    upgrade(stream, { pass: (socket) => pass(new FrameMessages(socket, remote, stream)), refuse });
+}
+
+/**
+ * Netty and other libraries send the server's own address as their origin. A page can do the same through DNS
+ * rebinding, but it cannot change the user agent of a WebSocket.
+ */
+function isBrowser(origin: string, { host, 'user-agent': agent = '' }: IncomingHttpHeaders): boolean {
+  return origin.replace(/^https?:\/\//, '') !== host || agent.startsWith('Mozilla/');
+}
+
 /**
  * Adapts a WebSocket to a byte stream. Over WebSocket, each frame is one message without a length prefix, so this class
  * strips the prefix on writes and adds it on reads.
@@ -32,13 +59,20 @@ class FrameMessages implements Connection {
   readonly remote: string;
   readonly certificate = undefined;
   readonly #socket: WebSocket;
+  /** The stream below an accepted WebSocket. */
+  readonly #stream: Duplex | undefined;
+  /** Frames that have not been delivered yet. A paused WebSocket still emits the messages that it has already read. */
+  readonly #received = new ByteWriter();
   /** The start of a frame that has not been written completely yet. */
   readonly #incomplete = new ByteWriter();
   #handlers: ConnectionHandlers | undefined;
   #bufferedBytes = 0;
   #closeReason: ConnectionEnd | undefined;
+  #isPaused = false;
+  #isClosed = false;
 
-  constructor(socket: WebSocket, remote: string) {
+  constructor(socket: WebSocket, remote: string, stream?: Duplex) {
+    this.#stream = stream;
     this.remote = remote;
     this.#socket = socket;
     socket.pause();
@@ -51,17 +85,34 @@ class FrameMessages implements Connection {
 
   listen(handlers: ConnectionHandlers): void {
     this.#handlers = handlers;
-    this.#socket.on('message', (frame: Buffer) => {
-      const writer = new ByteWriter(lengthBytes + frame.length);
-      writer.u24(frame.length);
-      writer.bytes(frame);
-      handlers.onBytes(writer.view());
+    this.#socket.on('message', (frame: Buffer, isBinary) => {
+      if (!isBinary) this.#refuseText();
+      if (this.#closeReason !== undefined) return;
+      this.#received.u24(frame.length);
+      this.#received.bytes(frame);
+      this.#deliver();
     });
     this.#socket.once('close', (code) => {
-      this.#handlers = undefined;
-      handlers.onClosed(this.#closeReason ?? (code === closedWithoutHandshake ? 'reset' : 'ended'));
+      this.#closeReason ??= code === closedWithoutHandshake ? 'reset' : 'ended';
+      this.#isClosed = true;
+      this.#deliver();
     });
     this.#socket.resume();
+  }
+
+  #refuseText(): void {
+    this.#closeReason ??= 'failed';
+    this.#socket.close(unsupportedData, 'RSocket frames must be binary messages');
+    this.end();
+  }
+
+  /** Delivers the received frames, and then reports a close. Only a graceful close waits for a paused reader. */
+  #deliver(): void {
+    const handlers = this.#handlers;
+    if (!this.#isPaused && this.#received.length > 0) handlers?.onBytes(this.#received.release(0));
+    if (!this.#isClosed || (this.#closeReason === 'ended' && this.#received.length > 0)) return;
+    this.#handlers = undefined;
+    handlers?.onClosed(this.#closeReason ?? 'ended');
   }
 
   write(bytes: Uint8Array): void {
@@ -70,11 +121,13 @@ class FrameMessages implements Connection {
     const all = this.#incomplete.view();
     const reader = new ByteReader(all);
     let sentBytes = 0;
+    this.#stream?.cork();
     // Send each complete frame. `reader.ok` becomes false at the first incomplete one, which stays buffered.
     for (let frame = reader.bytes(reader.u24()); reader.ok; frame = reader.bytes(reader.u24())) {
       this.#send(frame.slice());
       sentBytes = reader.offset;
     }
+    this.#stream?.uncork();
     if (sentBytes === 0) return;
     const rest = all.slice(sentBytes);
     this.#incomplete.reset();
@@ -82,20 +135,28 @@ class FrameMessages implements Connection {
   }
 
   pause(): void {
+    this.#isPaused = true;
     this.#socket.pause();
   }
 
   resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
     this.#socket.resume();
+    // The caller must not get bytes inside its own call.
+    void Promise.resolve().then(() => this.#deliver());
   }
 
   end(): void {
     this.#socket.close();
+    // A server does not wait for the client's close frame, which `ws` would do for 30 seconds.
+    this.#stream?.end();
   }
 
   destroy(): void {
     this.#closeReason ??= 'destroyed';
     this.#socket.terminate();
+    this.resume();
   }
 
   #send(frame: Uint8Array): void {
@@ -108,5 +169,6 @@ class FrameMessages implements Connection {
   }
 }
 
-/** Close code of an abnormal closure (RFC 6455, 7.4.1). */
+/** Close codes of RFC 6455, 7.4.1. */
+const unsupportedData = 1003;
 const closedWithoutHandshake = 1006;

@@ -1,8 +1,8 @@
-import { createServer, type IncomingMessage } from 'node:http';
+import { createServer, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
 import type { Clock } from '../../base/clock.js';
-import type { IncomingStream, Layer, LayerExit } from './layered-listener.js';
+import type { Layer } from './layered-listener.js';
 import { throttleRequests } from './throttled-requests.js';
 import { ReadTimeSlice } from './read-time-slice.js';
 import { deviceReading } from './transport-defaults.js';
@@ -15,7 +15,9 @@ export interface WebSocketLayerOptions {
   /** The required URL path. `undefined` accepts every path. */
   readonly path: string | undefined;
   /** Says whether a page of this origin may connect. */
-  readonly allowsOrigin: (origin: string) => boolean;
+  readonly allowsOrigin: (origin: string, headers: IncomingHttpHeaders) => boolean;
+  /** The reason that a page of another origin is given. @defaultValue a hint at the option `origins` */
+  readonly originRefusal?: string;
   readonly frameBytesMax: number;
 }
 
@@ -24,11 +26,27 @@ export interface WebSocketLayerOptions {
  * frames as a byte stream, as for MQTT over WebSocket. Frame boundaries have no meaning.
  */
 export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOptions): Layer {
-  const handshakes = new WeakMap<Duplex, { readonly arrival: IncomingStream; readonly exit: LayerExit }>();
+  const upgrade = createWebSocketUpgrade(clock, options);
+  return (arrival, { pass, refuse }) =>
+    upgrade(arrival.stream, { pass: (socket) => pass({ ...arrival, stream: toStream(socket) }), refuse });
+}
+
+/** The outcomes of a WebSocket handshake. If the connection ends first, neither is called. */
+export interface UpgradeExit<Socket = WebSocket> {
+  readonly pass: (socket: Socket) => void;
+  readonly refuse: (reason: string) => void;
+}
+
+/** Creates a function that runs the server's side of the WebSocket handshake on a stream. */
+export function createWebSocketUpgrade(
+  clock: Clock,
+  options: WebSocketLayerOptions,
+): (stream: Duplex, exit: UpgradeExit) => void {
+  const handshakes = new WeakMap<Duplex, UpgradeExit>();
   const reading = new ReadTimeSlice(clock, deviceReading.readingMsMax);
   const refuse = (stream: Duplex, status: string, reason: string): void => {
     const response = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n${reason}\n`;
-    stream.end(response, () => handshakes.get(stream)?.exit.refuse(reason));
+    stream.end(response, () => handshakes.get(stream)?.refuse(reason));
   };
   const upgrades = new WebSocketServer({
     noServer: true,
@@ -53,23 +71,23 @@ export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOption
     upgrades.handleUpgrade(request, stream, head, (socket) => {
       limitFrames(socket, reading);
       respondToPings(socket);
-      const handshake = handshakes.get(stream);
+      const exit = handshakes.get(stream);
       handshakes.delete(stream);
-      handshake?.exit.pass({ ...handshake.arrival, stream: toStream(socket) });
+      exit?.pass(socket);
     });
   });
   // The HTTP server listens on no port. It only parses the upgrade requests of the streams that are handed to it here.
-  return (arrival, exit) => {
-    handshakes.set(arrival.stream, { arrival, exit });
-    http.emit('connection', arrival.stream);
-    arrival.stream.resume();
+  return (stream, exit) => {
+    handshakes.set(stream, exit);
+    http.emit('connection', stream);
+    stream.resume();
   };
 }
 
 function findUpgradeError({ url = '', headers }: IncomingMessage, options: WebSocketLayerOptions): string | undefined {
   if (options.path !== undefined && url.split('?')[0] !== options.path) return `the path must be ${options.path}`;
-  if (headers.origin === undefined || options.allowsOrigin(headers.origin)) return undefined;
-  return 'the origin of the page is not in the option origins';
+  if (headers.origin === undefined || options.allowsOrigin(headers.origin, headers)) return undefined;
+  return options.originRefusal ?? 'the origin of the page is not in the option origins';
 }
 
 function toStream(socket: WebSocket): Duplex {

@@ -1,5 +1,6 @@
 import type { AccountLogin, RsocketClient } from '../../cluster/link/link-options.js';
 import { findCredentials, type RsocketCredentials } from '../../cluster/rpc/composite-metadata.js';
+import { compositeMime, scalecubeMime } from '../../cluster/link/stream-kinds.js';
 import { isLoopbackHost } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
 import { WarningLog } from '../../base/warning-log.js';
@@ -8,8 +9,14 @@ import type { FeatureHost } from '../../host/feature.js';
 import { Caller } from './caller.js';
 import { EarlyLogin } from './logins.js';
 import { createLogins } from './node-logins.js';
+import { findScalecubeCredentials } from './scalecube-credentials.js';
 
 type Host = FeatureHost<{ readonly tls?: unknown }>;
+
+const missingCredentials = 'send simple or bearer authentication in the metadata of SETUP';
+const missingScalecubeCredentials =
+  'a ScaleCube client needs a credentialsSupplier with a token or a user and password, and a secured router with a role; ' +
+  `for other clients, metadata must be ${compositeMime}`;
 
 /**
  * Checks the credentials in the SETUP frames of RSocket clients against the accounts and their API tokens. It has no
@@ -29,16 +36,18 @@ export class RsocketLogins {
   }
 
   /** Authenticates a client. The message of a rejection is safe to show to an unauthenticated client. */
-  async logIn({ metadata, remote }: RsocketClient): Promise<AccountLogin> {
-    const credentials = findCredentials(metadata);
+  async logIn({ metadataMime, metadata, data, remote }: RsocketClient): Promise<AccountLogin> {
+    const isScalecube = metadataMime === scalecubeMime;
+    const secret = isScalecube ? data : metadata;
+    const credentials = isScalecube ? findScalecubeCredentials(secret) : findCredentials(secret);
     if (credentials === undefined) {
-      throw new ClusterError('unauthorized', 'send simple or bearer authentication in the metadata of SETUP');
+      throw new ClusterError('unauthorized', isScalecube ? missingScalecubeCredentials : missingCredentials);
     }
     const account = 'token' in credentials ? this.#checks.tokens.rateLimitNameOf(credentials.token) : credentials.user;
     // `guard` rate-limits failed logins by address and account. `isSecretCorrect` tells it whether the attempt
     // succeeded, and `held` is called instead of the check while the client is locked out.
     const caller = await this.#host.clusterParts.guesses.guard(
-      { way: 'rsocket', remote, account, secret: metadata },
+      { way: 'rsocket', remote, account, secret },
       () => this.#findCaller(credentials),
       {
         isSecretCorrect: (found) => found !== undefined,

@@ -9,6 +9,7 @@ import { isLoopbackHost } from '../../base/address.js';
 import { ClusterError } from '../../base/errors.js';
 import { type DataKeySources, resolveDataKeys } from './data-key-options.js';
 import { type coreFields, type linkTlsFields, toMicroseconds } from './core-fields.js';
+import type { createWebSocketDetector } from '../../io/transport/websocket-detector.js';
 import type { LinkOptions } from '../../cluster/link/link-options.js';
 
 /** Options of `createNode` of `scalebus/core`: those of a node without its features. All are optional. */
@@ -48,6 +49,8 @@ export interface ResolvedCoreOptions extends Omit<ReadOptions, 'accounts' | 'rol
   readonly rpc: RpcOptions;
   /** Authenticates RSocket clients. Set with the option `rsocketAccounts`. */
   readonly logIn?: LinkOptions['logIn'];
+  /** Lets RSocket clients use WebSocket. `scalebus/core` omits it, to keep the package `ws` out of its bundle. */
+  readonly createWebSocketDetector?: typeof createWebSocketDetector;
   /** Loads the RSocket engine. Set only if `engine` is not the built-in one. */
   readonly loadEngine?: () => Promise<EngineFactory>;
 }

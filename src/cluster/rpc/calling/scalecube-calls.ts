@@ -80,7 +80,7 @@ function open(
 /** If a response is a ScaleCube error, returns it in the format that nodes send. */
 function findError(payload: PayloadView, format: ScalecubeHeaders): object | undefined {
   try {
-    const errorType = format.find(payload.metadata(), 'errorType');
+    const { errorType } = format.read(payload.metadata());
     if (errorType === undefined) return undefined;
     const body: unknown = JSON.parse(bytesToText(payload.data()));
     const details = { errorType: Number(errorType), errorCode: readField(body, 'errorCode') };

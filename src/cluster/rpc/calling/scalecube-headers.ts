@@ -1,15 +1,14 @@
 import { ByteReader, ByteWriter } from '../../../base/bytes.js';
-import { readField } from '../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 
 /**
- * The RSocket metadata of ScaleCube Services, a Java microservice library, is a map of headers. The server's
+ * The RSocket metadata of ScaleCube Services, a Java microservice library, is a map of headers. The Java side's
  * configuration decides its encoding.
  */
 export interface ScalecubeHeaders {
   write(headers: Readonly<Record<string, string>>): Uint8Array;
-  /** Returns one header; `undefined` if it is missing. Throws for malformed metadata. */
-  find(metadata: Uint8Array, name: string): unknown;
+  /** Throws for malformed metadata. */
+  read(metadata: Uint8Array): Readonly<Record<string, string>>;
 }
 
 /**
@@ -26,19 +25,26 @@ export const binaryHeaders: ScalecubeHeaders = {
     }
     return writer.take();
   },
-  find(metadata, name) {
+  read(metadata) {
+    const entries: [string, string][] = [];
     const reader = new ByteReader(metadata);
     for (let remaining = reader.u32(); remaining > 0; remaining -= 1) {
       const [key, value] = [reader.bytes(reader.u32()), reader.bytes(reader.u32())];
       if (!reader.ok) throw new RangeError('the headers end too early');
-      if (bytesToText(key) === name) return bytesToText(value);
+      entries.push([bytesToText(key), bytesToText(value)]);
     }
-    return undefined;
+    return Object.fromEntries(entries);
   },
 };
 
 /** The encoding of a server with `headersCodec(new JacksonCodec())`. */
 export const jsonHeaders: ScalecubeHeaders = {
   write: (headers) => textToBytes(JSON.stringify(headers)),
-  find: (metadata, name) => (metadata.length === 0 ? undefined : readField(JSON.parse(bytesToText(metadata)), name)),
+  read(metadata) {
+    const parsed: unknown = metadata.length === 0 ? {} : JSON.parse(bytesToText(metadata));
+    if (typeof parsed !== 'object' || parsed === null) throw new TypeError('the headers are not an object');
+    // Java writes `null` for a header without a value.
+    const entries = Object.entries(parsed).filter(([, value]) => value !== null);
+    return Object.fromEntries(entries.map(([name, value]) => [name, String(value)]));
+  },
 };

@@ -17,7 +17,7 @@ import {
 import { callerHeader, isSystemService, userHeader, viaHeader } from '../../access/system-names.js';
 import type { MethodKind } from '../api.js';
 import type { CallHead, Route, RoutedHead } from '../call-metadata.js';
-import { readCompositeMetadata } from '../composite-metadata.js';
+import { readCompositeMetadata, type RsocketRequest } from '../composite-metadata.js';
 import { isDefinitionsRequest, LinkCodec, type LinkCodecs } from '../link-values.js';
 import { createRawCodec, decodeData } from '../raw-codec.js';
 import type { Registration, ServedMethod } from './registration.js';
@@ -29,6 +29,7 @@ import { HandlerQueue } from './handler-queue.js';
 import type { AccountCall, LinkAccounts } from './link-accounts.js';
 import { LongInputs } from './long-inputs.js';
 import { type FoundRoute, RouteCache } from './route-cache.js';
+import { acceptScalecubeCall, type ScalecubeCallServer } from './scalecube-call.js';
 import { type ResponsePort, ServedCall, type ServingContext } from './served-call.js';
 import { StreamPort } from './stream-port.js';
 import { withOptionalNulls } from './optional-nulls.js';
@@ -66,8 +67,8 @@ export interface RpcServerLimits {
  * - Members of the cluster, guests (programs with the cluster key that are not members, such as the command line) and
  *   edges (remote nodes that log in with an account). They use the compact metadata of `call-metadata.ts`. An edge may
  *   call only `scalebus.edge`.
- * - *Foreign* clients, which use other RSocket libraries and composite metadata. Their calls may be forwarded to
- *   another node.
+ * - *Foreign* clients, which use other RSocket libraries, with composite metadata or ScaleCube's headers. Their calls
+ *   may be forwarded to another node.
  * - This node itself, through `beginLocal`.
  *
  * The server is first serving, then optionally draining (`beginDrain`: the program's services accept only local and
@@ -181,9 +182,19 @@ export class RpcServer {
   }
 
   #acceptForeign(incoming: IncomingStream): StreamSink {
-    const { stream, payload, interaction } = incoming;
-    const request = this.#readForeign(stream.link, payload);
-    if (request === undefined) return refuseMalformed(stream);
+    if (incoming.stream.link.peer.isScalecube === true) return acceptScalecubeCall(incoming, this.#forScalecube);
+    const request = readCompositeMetadata(incoming.payload.metadata());
+    return request === undefined ? refuseMalformed(incoming.stream) : this.#acceptForeignRequest(incoming, request);
+  }
+
+  readonly #forScalecube: ScalecubeCallServer = {
+    findMethod: (route) => this.#findOnAnyNode(route, true),
+    accept: (incoming, request) => this.#acceptForeignRequest(incoming, request),
+  };
+
+  #acceptForeignRequest(incoming: IncomingStream, metadata: RsocketRequest): StreamSink {
+    const { stream, interaction } = incoming;
+    const request = this.#toForeignCall(stream.link, metadata);
     const { account } = stream.link.peer;
     if (account !== undefined) return this.#acceptForAccount(incoming, request, account);
     const method = this.#findForForeignClient(request, methodKindByInteraction[interaction]);
@@ -315,9 +326,7 @@ export class RpcServer {
     if (this.#lastLink === link) this.#lastLink = undefined;
   }
 
-  #readForeign(link: Link, payload: PayloadView): ForeignCall | undefined {
-    const request = readCompositeMetadata(payload.metadata());
-    if (request === undefined) return undefined;
+  #toForeignCall(link: Link, request: RsocketRequest): ForeignCall {
     const { route, headers } = request;
     const dataType = request.dataType ?? link.peer.dataType;
     // `application/octet-stream` in the request itself selects raw bytes. In the connection's SETUP frame it is only
@@ -363,12 +372,15 @@ export class RpcServer {
   #findForForeignClient(request: ForeignCall, kind: MethodKind, mayCallAll = false): ServedMethod | ClusterError {
     const { route } = request;
     const refusal = this.#findRefusal(route, kind, request, false);
-    if (refusal !== undefined) return refusal;
+    return refusal ?? checkKind(this.#findOnAnyNode(route, this.#deps.forwardsClients ?? mayCallAll), kind);
+  }
+
+  #findOnAnyNode(route: Route, mayForward: boolean): ServedMethod | ClusterError {
     const localMethod = this.#findLocalMethod(route);
-    if (!(localMethod instanceof ClusterError)) return checkKind(withOptionalNulls(localMethod), kind);
-    if (!(this.#deps.forwardsClients ?? mayCallAll)) return localMethod;
+    if (!(localMethod instanceof ClusterError)) return withOptionalNulls(localMethod);
+    if (!mayForward) return localMethod;
     try {
-      return checkKind(this.#deps.findForwarder(route) ?? localMethod, kind);
+      return this.#deps.findForwarder(route) ?? localMethod;
     } catch (error) {
       return ClusterError.from(error, 'not-found');
     }

@@ -11,7 +11,7 @@ describe('headers of ScaleCube', () => {
       fc.constantFrom(binaryHeaders, jsonHeaders),
       (headers, format) => {
         for (const [name, value] of Object.entries(headers)) {
-          assert.equal(format.find(format.write(headers), name), value);
+          assert.equal(format.read(format.write(headers))[name], value);
         }
       },
     );
@@ -21,7 +21,7 @@ describe('headers of ScaleCube', () => {
   it('are rejected when truncated, whatever count they announce', () => {
     const bytes = binaryHeaders.write({ q: 'shop/twice', errorType: '500' }).fill(0xff, 0, 4);
     for (let end = 4; end < bytes.length; end += 1) {
-      assert.throws(() => binaryHeaders.find(bytes.subarray(0, end), 'errorType'), RangeError);
+      assert.throws(() => binaryHeaders.read(bytes.subarray(0, end)), RangeError);
     }
   });
 });

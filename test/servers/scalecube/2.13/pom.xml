@@ -1,0 +1,42 @@
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>scalebus</groupId>
+  <artifactId>scalecube-client</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <!--
+    Maven Central has the jars of ScaleCube 2.13.17, but not their parent POMs. Two empty modules take their place, so
+    the libraries that ScaleCube needs are listed here too.
+  -->
+  <modules>
+    <module>services-parent</module>
+    <module>transport-parent</module>
+  </modules>
+  <dependencies>
+    <dependency>
+      <groupId>io.scalecube</groupId>
+      <artifactId>scalecube-services-api</artifactId>
+      <version>2.13.17</version>
+    </dependency>
+    <dependency>
+      <groupId>io.scalecube</groupId>
+      <artifactId>scalecube-services-transport-rsocket</artifactId>
+      <version>2.13.17</version>
+    </dependency>
+    <dependency>
+      <groupId>io.scalecube</groupId>
+      <artifactId>scalecube-services-transport-jackson</artifactId>
+      <version>2.13.17</version>
+    </dependency>
+    <dependency>
+      <groupId>io.rsocket</groupId>
+      <artifactId>rsocket-transport-netty</artifactId>
+      <version>1.1.5</version>
+    </dependency>
+    <dependency>
+      <groupId>com.fasterxml.jackson.datatype</groupId>
+      <artifactId>jackson-datatype-jsr310</artifactId>
+      <version>2.19.2</version>
+    </dependency>
+  </dependencies>
+</project>
