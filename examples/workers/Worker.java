@@ -62,17 +62,19 @@ public class Worker {
 
   /** Works until stop() was called and all tasks are settled. */
   void run() throws InterruptedException {
-    long pauseMs;
-    do {
+    while (true) {
       try {
         take();
       } catch (IOException error) {
         // A proxy may just have limited the duration of a response that has worked.
         if (!connected) System.err.println("take failed: " + error);
       }
-      pauseMs = connected ? 20 : 500;
+      long pauseMs = connected ? 20 : 500;
       connected = false;
-    } while (!stopping.await(pauseMs, TimeUnit.MILLISECONDS));
+      if (stopping.getCount() == 0) break;
+      // After a stop during this pause, the last response brings the queued tasks.
+      Thread.sleep(pauseMs);
+    }
     handlers.shutdown();
     handlers.awaitTermination(1, TimeUnit.DAYS);
     renewals.shutdown();

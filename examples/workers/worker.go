@@ -92,7 +92,7 @@ func main() {
 	stopping, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer release()
 	w.stop = stopping
-	for stopping.Err() == nil {
+	for {
 		pause := 500 * time.Millisecond
 		if err := w.take(); errors.Is(err, errRefused) {
 			log.Fatal(err)
@@ -102,10 +102,11 @@ func main() {
 		} else {
 			log.Println("take failed:", err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-stopping.Done():
+		if stopping.Err() != nil {
+			break
 		}
+		// After a stop during this pause, the last response brings the queued tasks.
+		time.Sleep(pause)
 	}
 	w.running.Wait()
 }

@@ -43,7 +43,7 @@ class Worker:
         sender = threading.Thread(target=self.send, daemon=True)
         sender.start()
         with ThreadPoolExecutor(self.concurrency) as pool:
-            while not self.stopping:
+            while True:
                 try:
                     self.take(pool)
                 except NETWORK_ERRORS as error:
@@ -52,8 +52,9 @@ class Worker:
                     if not self.connected:  # Otherwise a proxy may just have limited the duration of the response.
                         print("take failed:", error, file=sys.stderr)
                 pause, self.connected = 0.02 if self.connected else 0.5, False
-                if not self.stopping:
-                    time.sleep(pause)
+                if self.stopping:
+                    break
+                time.sleep(pause)  # After a stop during this pause, the last response brings the queued tasks.
         self.outbox.put(None)
         sender.join()
 

@@ -43,7 +43,7 @@ interface RunningTask {
  * outcome to `work/settle`. Tasks outlive the connection that delivered them.
  *
  * A node keeps a *session* for the worker, which a reconnect resumes. If the session has ended, the worker gets a new
- * one, and reports there how many tasks it still has from earlier ones (`busy`), so that it gets no more than it can run.
+ * one, and reports there how many tasks it still has from earlier ones (`busy`), so that it gets no extra ones.
  */
 export class ClientWorker {
   readonly #requests: ConsoleRequests;
@@ -94,13 +94,15 @@ export class ClientWorker {
   async run(): Promise<void> {
     const isPoll = ['limit', 'wait', 'waitMs'].some((name) => readField(this.#request, name) !== undefined);
     try {
-      while (!this.#isStopping) {
+      if (this.#options.signal?.aborted === true) return;
+      // A worker that is stopped during the pause reconnects once more, because its session may have queued tasks.
+      for (;;) {
         await (isPoll ? this.#receiveTasks() : this.#resume()).catch((error: unknown) => {
           // Only a long-running worker that a node has accepted at least once reconnects.
           if (isPoll || this.#leaseMs === 0) throw error;
           this.#report(error);
         });
-        if (isPoll) return;
+        if (isPoll || this.#isStopping) return;
         await this.#pause(this.#failures++);
       }
     } finally {
@@ -113,7 +115,7 @@ export class ClientWorker {
       await this.#receiveTasks({ resume: this.#lastId, busy: Math.min(this.#running.size, this.#concurrency) });
     } catch (error) {
       // A node of 0.3.0 rejects these fields.
-      if (readField(error, 'code') !== 'invalid-options') throw error;
+      if (readField(error, 'code') !== 'invalid-value') throw error;
       await this.#receiveTasks();
     }
   }

@@ -71,7 +71,7 @@ export function readWorkId(id: string): TaskId {
   return { node, epoch: Number(epoch), worker: Number(worker), task: Number(task), run, right, name };
 }
 
-/** The name under which the lease of a task is stored. It includes the account, because no other may settle the task. */
+/** The name under which the lease of a task is stored. It has the account, because no other may settle the task. */
 export function toLeaseHolder(id: string, user: string): string {
   return JSON.stringify([user, id]);
 }

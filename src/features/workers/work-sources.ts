@@ -144,8 +144,8 @@ async function prepareConsumer({ host, take }: SourceDeps): Promise<Attach> {
     }
     try {
       // If the worker never saw the event, or this node stops, `release(false)` hands it back to the consumer without
-      // counting an attempt, and returns a promise. Otherwise `release(true)` only stops extending `ackWait` and returns
-      // `undefined`, so the event is then acknowledged (`done`) or scheduled for a retry (`later`).
+      // counting an attempt, and returns a promise. Otherwise `release(true)` only stops extending `ackWait` and
+      // returns `undefined`, so the event is then acknowledged (`done`) or scheduled for a retry (`later`).
       const isTaken = outcome.kind !== 'returned' && outcome.kind !== 'detached';
       await (release(isTaken) ?? (outcome.kind === 'done' ? event.done() : event.later()));
       resolveStored?.(true);

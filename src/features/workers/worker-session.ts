@@ -211,7 +211,7 @@ export class WorkerSession {
       return undefined;
     }
     const { task: lastNumber } = readWorkId(lastId);
-    if (this.isOpen && this.#lastNumberToSend === Infinity) {
+    if (this.#isSending && this.#lastNumberToSend === Infinity) {
       this.#lowerBusy(busy);
       return (send, disconnected) => this.run(send, disconnected, lastNumber);
     }
@@ -267,8 +267,8 @@ export class WorkerSession {
   }
 
   /**
-   * Ends the response after the queued tasks, because the node stops. Calls and events are not stored, so a session that
-   * gets them stays open until its worker has another one, and then passes on those that have arrived meanwhile.
+   * Ends the response after the queued tasks, because the node stops. Calls and events are not stored, so their
+   * session stays open until its worker has another one, and then passes on those that have arrived meanwhile.
    */
   handOver(): void {
     const { resume, service, group } = this.#request;

@@ -77,7 +77,7 @@ describe('a client worker whose responses are cut', () => {
   });
 
   it('omits the fields that a node of 0.3.0 rejects', async () => {
-    const { takes } = await run([new ClusterError('invalid-options', 'unknown option resume'), ['one']]);
+    const { takes } = await run([new ClusterError('invalid-value', 'the body has the field resume'), ['one']]);
     assert.deepEqual(takes, [
       ['', 0],
       [undefined, undefined],

@@ -47,7 +47,7 @@ export interface RunRecord {
 
 /**
  * Lets a worker in another process continue its attempt after the node that claimed the run has stopped. The run has no
- * claim then. Its `dueAtMs` is the end of the lease, so all releases leave it alone until that time, and then repeat it.
+ * claim then. Its `dueAtMs` is the end of the lease, so all releases leave it alone until then, and repeat it later.
  */
 export interface RunLease {
   /** Identifies the worker and its attempt. */
