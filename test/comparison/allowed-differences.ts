@@ -115,7 +115,17 @@ export const routineDifferences: readonly AllowedDifference[] = [
       withoutFields(/^GET tenants\/usage/, /^(connections|connectedSeconds)$/),
     ],
   },
-  { name: 'a repeat', masks: [withoutRepeats(/^devices\/bridged/)] },
+  {
+    name: 'a repeat',
+    masks: [
+      withoutRepeats(/^devices\/bridged/),
+      // A resent packet counts as traffic. The tenant sends 40 messages, so rounding down hides a few repeats, but no loss.
+      replacing(/^GET tenants\/usage/, (value, field) =>
+        field === 'messagesIn' ? Math.floor(Number(value) / 5) : value,
+      ),
+      withoutFields(/^GET tenants\/usage/, /^bytesIn$/),
+    ],
+  },
   {
     // `Site.whenOpen` postpones the application's requests and `Site.work` lets its handlers end, so only the notes about the outage are left to mask.
     name: 'while no node runs',
