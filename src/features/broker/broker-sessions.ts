@@ -69,9 +69,9 @@ interface Connection {
  * 1. Send `open` to the slot with a tentative connection id, which cannot take over a connection on another node.
  * 2. If the slot reports such a connection, check that the client is still waiting, and send `open` again with a final
  *    id.
- * 3. Wait until the will of the previous connection is published.
- * 4. For a resumed session, wait until the other nodes know its filters.
- * 5. Create the `SessionEntry`, call `onOpened`, and replay the buffered notices.
+ * 3. Wait until this node has its links back, if it is rejoining the cluster, and until the will of the previous
+ * connection is published. 4. For a resumed session, wait until the other nodes know its filters. 5. Create the
+ * `SessionEntry`, call `onOpened`, and replay the buffered notices.
  *
  * A connection is in `#byId` and `#bySlot` from its `open` until its `close`. A failed or abandoned attempt sends
  * `close` too, because the slot may have recorded it.
@@ -304,7 +304,11 @@ export class BrokerSessions {
       connection: { id },
     } = connection.openCommand;
     if (response.kind !== 'opened' || connection.isAbandoned) return this.#awaitFilters(connection, response, onOpened);
-    const endWait = this.#deps.cluster.wills.wait(clientId, (isDone) => {
+    const { rejoin, wills } = this.#deps.cluster;
+    if (rejoin.pending !== undefined && this.#mayWait) {
+      return void rejoin.pending.then(() => this.#awaitWill(connection, response, onOpened));
+    }
+    const endWait = wills.wait(clientId, (isDone) => {
       this.#waits.delete(id);
       // A stopping broker cannot wait, so the client must try another one.
       this.#awaitFilters(connection, isDone || this.#mayWait ? response : done(codes.unavailable), onOpened);

@@ -23,6 +23,8 @@ import type { ResolvedBrokerLimits } from './options.js';
 import { type BusRoutes, unslicedFiltersMax } from './bus-routes.js';
 import type { ClientEvents } from './client-events.js';
 import type { BrokerCluster } from './cluster/broker-cluster.js';
+import { repairLatePresence } from './cluster/late-presence.js';
+import { findTopic } from './machine/slot/stored-message.js';
 import type { Outcome } from './cluster/outcome.js';
 import { responseToCode } from './cluster/slot-outbox.js';
 import { findFilterCost } from '../../cluster/access/machine/quotas.js';
@@ -142,9 +144,16 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     // full, no message may be acknowledged.
     if (message.qos > 0 && cluster.held.isCrowded) return codes.busy;
     if (message.qos < 2 || !this.isStored) {
-      return unheard?.hasNoSubscribers(message, this) === true
-        ? codes.noSubscribers
-        : publish(message, this.#openCommand.connection.level);
+      if (unheard?.hasNoSubscribers(message, this) === true) return codes.noSubscribers;
+      const {
+        connection: { level },
+        will,
+      } = this.#openCommand;
+      const outcome = publish(message, level);
+      if (message.retain && will !== undefined && findTopic(will.message) === message.topic) {
+        void repairLatePresence(cluster, this.#deps.clock, message);
+      }
+      return outcome;
     }
     const refusal = cluster.outbox.isFull ? codes.busy : busRoutes.findRefusal(message);
     if (refusal !== undefined) return refusal;

@@ -86,3 +86,16 @@ export async function heal(brokers: SimBrokers): Promise<void> {
   await brokers.untilStable();
   await brokers.cluster.pass(5000);
 }
+
+export function slowDown({ cluster }: SimBrokers, from: string, to: string, delayMs: number): void {
+  cluster.network.faults.setEdge(from, to, { delayMinMs: delayMs, delayMaxMs: delayMs });
+}
+
+/** A client id or a topic that a node owns. */
+export function keyOf(brokers: SimBrokers, owner: string, prefix: string, copy?: string): string {
+  const key = numbers(200)
+    .map((number) => prefix + number)
+    .find((one) => brokers.placeOf(one).owner === owner && [undefined, brokers.placeOf(one).copy].includes(copy));
+  assert.ok(key !== undefined);
+  return key;
+}

@@ -4,20 +4,7 @@ import { findWillViolations } from '../../../src/testing/scenarios/broker/sessio
 import { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
 import { withReplication } from '../../../src/testing/sim-cluster.js';
-import { connect, cutOff, heal, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
-
-function slowDown({ cluster }: SimBrokers, from: string, to: string, delayMs: number): void {
-  cluster.network.faults.setEdge(from, to, { delayMinMs: delayMs, delayMaxMs: delayMs });
-}
-
-/** A client id or a topic that a node owns. */
-function keyOf(brokers: SimBrokers, owner: string, prefix: string, copy?: string): string {
-  const key = numbers(200)
-    .map((number) => prefix + number)
-    .find((one) => brokers.placeOf(one).owner === owner && [undefined, brokers.placeOf(one).copy].includes(copy));
-  assert.ok(key !== undefined);
-  return key;
-}
+import { connect, cutOff, heal, keyOf, nodes, numbers, otherNode, slowDown, startBrokers } from './cluster-fixture.js';
 
 /** The last payload of each topic. */
 function lastValues({ messages }: SimMqttClient): string[] {

@@ -2,6 +2,7 @@ import type { Clock } from '../../../base/clock.js';
 import type { LimitedLog } from '../../../base/limited-log.js';
 import { Pending } from '../../../base/pending.js';
 import type { Random } from '../../../base/random.js';
+import { endsInTime } from '../../../base/time/waiting.js';
 import { Ticker } from '../../../base/time/ticker.js';
 import { uncertaintyMs, dueNowMs, majorityMs } from '../../../base/time/cautious-time.js';
 import type { NodeHealth } from '../../../host/node-health.js';
@@ -33,10 +34,11 @@ import { type Effect, EffectWaits } from './effect-waits.js';
 import { HeldTopics } from './held-topics.js';
 import { MissingNodes } from './missing-nodes.js';
 import { NodeNotices } from './node-notices.js';
-import { OfflineEvents } from './offline-events.js';
+import { OfflineEvents, offlineMsMax } from './offline-events.js';
 import type { OtherNodes } from './other-nodes.js';
 import { StoredSubscribers } from './stored-subscribers.js';
 import { OwnedSlots } from './owned-slots.js';
+import { RejoinWait } from './rejoin-wait.js';
 import { RetainedWrites } from './retained-writes.js';
 import { RevokedSessions } from './revoked-sessions.js';
 import type { SessionReplication } from './session-replication.js';
@@ -108,6 +110,7 @@ export class BrokerCluster {
   /** Waits until the QoS 2 messages that a client's slot has stored are published. */
   readonly receipts: EffectWaits;
   readonly retainedWrites: RetainedWrites;
+  readonly rejoin: RejoinWait;
   readonly allSlots: readonly number[];
   /** Resolves when each slot has responded once. Before that, members of shared subscriptions may be unknown. */
   readonly ready: Promise<void> = this.#ready.promise;
@@ -180,6 +183,7 @@ export class BrokerCluster {
     const findOwner = (slot: number): string | undefined => placement.explain('mqtt', keys.get(slot) ?? '').owner;
     this.outbox = new SlotOutbox({ clock, peers, instanceId: source, counters, findOwner });
     this.retainedWrites = new RetainedWrites(clock, peers);
+    this.rejoin = new RejoinWait(clock, peers, links);
     const createWaits = (effect: Effect): EffectWaits =>
       new EffectWaits({
         effect,
@@ -281,6 +285,7 @@ export class BrokerCluster {
   stop(): void {
     this.#ticker.stop();
     this.missingNodes.stop();
+    this.rejoin.stop();
     this.peers.stop();
     this.outbox.stop();
     this.notices.tick();
@@ -381,7 +386,11 @@ export class BrokerCluster {
     }
     const responses: SlotResponse[] = [];
     if (request.kind === 'offline') {
-      return this.#handlers.whenEventsArrived().then(() => ({ confirmed: [], answers: responses }));
+      const stored = endsInTime(this.#deps.clock, offlineMsMax, this.retainedWrites.whenOwnStored(this.allSlots));
+      return Promise.all([this.#handlers.whenEventsArrived(), stored]).then(() => ({
+        confirmed: [],
+        answers: responses,
+      }));
     }
     if (request.kind === 'notices') this.notices.receive(request, node);
     else if (request.kind === 'held') this.held.receive(request, node);

@@ -17,7 +17,7 @@ import {
 } from '../../../cluster/link/api.js';
 
 /** The subset of `Links` that a broker uses. */
-export type BrokerLinks = Pick<Links, 'self' | 'findLink' | 'serve'>;
+export type BrokerLinks = Pick<Links, 'self' | 'findLink' | 'links' | 'listen' | 'serve'>;
 
 /** Handles a request from a node. It MUST NOT reject. */
 export type ServePeer = (request: PeerRequest, node: string) => Promise<PeerReply>;

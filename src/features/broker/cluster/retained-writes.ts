@@ -32,6 +32,11 @@ export class RetainedWrites {
     this.#lastWrites.set(slot, stored);
   }
 
+  /** Resolves when the messages that this node has sent to these slots so far are stored, or have timed out. */
+  whenOwnStored(slots: readonly number[]): Promise<unknown> {
+    return Promise.all(slots.flatMap((slot) => this.#lastWrites.get(slot) ?? []));
+  }
+
   /**
    * Handles the query of another broker: waits until the messages that this node has sent to these slots so far are
    * stored. Responds with `codes.busy` after `serveTimeoutMs`.

@@ -334,7 +334,24 @@ export function mergeRecords(
   // The later retained message wins, as it would on a single broker. That is right even if its side of the partition
   // never saw the earlier one, because a retained message replaces the previous value completely.
   if (key.startsWith(keyPrefixes.retained) && !haveSamePayload(values)) onDropped?.();
-  return (key.startsWith(keyPrefixes.client) ? findRecordForcingReconnect(values) : undefined) ?? values[0];
+  if (!key.startsWith(keyPrefixes.client)) return values[0];
+  return findRecordForcingReconnect(values) ?? findRecordEndingWait(values) ?? values[0];
+}
+
+/**
+ * Handles a connection that both sides of a partition have opened, because its `open` was resent to the second one.
+ *
+ * Each side has then made the connection wait for the will of the previous one. One side may have published that will
+ * and admitted the client, while the other still has the will as a job, which runs after the merge. The slot must then
+ * disconnect the client, unless the connection still waits. A wait names its connection by `at`, so changing that
+ * invalidates it.
+ */
+function findRecordEndingWait(values: readonly Uint8Array[]): Uint8Array | undefined {
+  const [winner, ...others] = values.map((value) => decode(recordLayouts.client, value));
+  if (winner?.state !== 'connected') return undefined;
+  const { connection } = winner;
+  if (others.every((other) => other?.connection.id !== connection.id)) return undefined;
+  return encode(recordLayouts.client, { ...winner, connection: { ...connection, at: connection.at + 1 } });
 }
 
 /**

@@ -88,6 +88,19 @@ export function findPublisher(bytes: Uint8Array): string | undefined {
   return decode(publisherLayout, bytes);
 }
 
+const topicLayout: Layout<string> = {
+  write: () => assert(false, 'a whole message to write'),
+  read: (reader) => {
+    const topic = text.read(reader);
+    reader.rest();
+    return topic;
+  },
+};
+
+export function findTopic(bytes: Uint8Array): string | undefined {
+  return decode(topicLayout, bytes);
+}
+
 /**
  * Returns the message with a user property that the broker sets. A property of that name from the client is removed.
  */

@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict';
+import { every } from '../../../src/base/time/every.js';
+import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
+import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { withReplication } from '../../../src/testing/sim-cluster.js';
+import { connect, cutOff, heal, keyOf, nodes, slowDown, startBrokers } from './cluster-fixture.js';
+
+/** A device with a retained will that publishes "online" after each connect, and reconnects when it is disconnected. */
+class Plug {
+  readonly client: SimMqttClient;
+  /** Called between the CONNACK and the publication of "online". */
+  onAdmitted: (() => void) | undefined;
+  readonly #brokers: SimBrokers;
+  readonly #topic: string;
+  #count = 0;
+
+  constructor(brokers: SimBrokers, clientId: string, topic: string) {
+    this.#brokers = brokers;
+    this.#topic = topic;
+    this.client = new SimMqttClient(brokers.cluster, {
+      clientId,
+      clean: true,
+      createWill: () => ({ topic, payload: `offline ${(this.#count += 1)}`, qos: 0, retain: true }),
+      onAdmitted: (client) => {
+        this.onAdmitted?.();
+        this.onAdmitted = undefined;
+        client.publish(topic, `online ${this.#count}`, 0, { retain: true });
+      },
+    });
+    every(brokers.cluster.simulator, 100, () => {
+      if (this.#count > 0 && this.client.state === 'away') this.client.connect(this.client.node);
+    });
+  }
+
+  /** Checks that a new subscriber, and the given ones, end with the value of the newest connection. */
+  async assertOnline(...watchers: SimMqttClient[]): Promise<void> {
+    await this.#brokers.cluster.pass(3000);
+    const newcomer = await connect(this.#brokers, 'b', { clientId: 'new', clean: true, filters: [this.#topic] });
+    await this.#brokers.cluster.pass(1000);
+    for (const { payloads } of [newcomer, ...watchers]) assert.equal(payloads.at(-1), `online ${this.#count}`);
+  }
+}
+
+describe('the retained presence of an MQTT client is that of its newest connection @slow', () => {
+  it('if the node of its previous connection stores a message slowly, without another reconnect', async () => {
+    const brokers = await startBrokers();
+    const plug = new Plug(brokers, keyOf(brokers, 'b', 'plug'), keyOf(brokers, 'c', 'state/', 'b'));
+    slowDown(brokers, 'a', 'c', 600);
+    await connect(brokers, 'a', plug.client);
+    await connect(brokers, 'b', plug.client);
+    await plug.assertOnline();
+    assert.equal(plug.client.newSessionCount, 2);
+  });
+
+  it('if a message of its previous connection arrives after a partition', async () => {
+    const brokers = await startBrokers({}, withReplication(nodes));
+    const plug = new Plug(brokers, keyOf(brokers, 'b', 'plug'), keyOf(brokers, 'b', 'state/'));
+    plug.onAdmitted = () => {
+      for (const other of ['b', 'c']) brokers.cluster.network.faults.cut('a', other);
+    };
+    await connect(brokers, 'a', plug.client);
+    await cutOff(brokers, 'a');
+    await connect(brokers, 'b', plug.client);
+    await heal(brokers);
+    await plug.assertOnline();
+  });
+
+  it('if a merge restores a will that the other side has published', async () => {
+    const brokers = await startBrokers();
+    const plug = new Plug(brokers, keyOf(brokers, 'c', 'plug', 'b'), keyOf(brokers, 'b', 'state/', 'a'));
+    await connect(brokers, 'a', plug.client);
+    // Node c records the takeover, but its replica never gets that change.
+    brokers.cluster.network.faults.cut('c', 'b');
+    plug.client.connect('a');
+    await brokers.cluster.pass(100);
+    brokers.cluster.network.faults.partition(['c'], ['a', 'b']);
+    await brokers.cluster.until(() => plug.client.state === 'connected');
+    await brokers.cluster.pass(1000);
+    await heal(brokers);
+    await plug.assertOnline();
+  });
+
+  it('if it connects to a node that has only some of its links back after a pause', async () => {
+    const brokers = await startBrokers({}, withReplication(nodes));
+    const { cluster } = brokers;
+    const topic = keyOf(brokers, 'a', 'state/');
+    const plug = new Plug(brokers, keyOf(brokers, 'a', 'plug'), topic);
+    cluster.network.machine('b').loop.pause(12_000);
+    await cluster.pass(11_000);
+    const watcher = await connect(brokers, 'c', { clientId: keyOf(brokers, 'a', 'w'), clean: true, filters: [topic] });
+    slowDown(brokers, 'b', 'c', 50);
+    await connect(brokers, 'b', plug.client);
+    await plug.assertOnline(watcher);
+  });
+});
