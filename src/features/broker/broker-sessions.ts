@@ -365,7 +365,7 @@ export class BrokerSessions {
       connection.entryOrNotices = entry;
       // Do not delay the first messages for batching: a client that connects once per message waits for each one.
       this.#deps.batching?.hurry(openCommand.clientId);
-      this.#deps.events.publish('online', openCommand, { sessionPresent: entry.isPresent });
+      this.#deps.events.publish('online', openCommand, { sessionPresent: entry.isSessionPresent });
       if (!onOpened(entry)) this.leave(entry, 'the connection ended before CONNACK', false);
     } else {
       // After a timeout, the slot may still record the connection.

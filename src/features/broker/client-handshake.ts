@@ -385,7 +385,7 @@ export class ClientHandshake implements PacketHandlers {
       // Release the closure, which would retain the state of the handshake for the lifetime of the connection.
       this.#cancelOpenSession = undefined;
       context.counters.connected += 1;
-      const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
+      const connack = writeConnack(level, { sessionPresent: opened.isSessionPresent, code: 0, properties });
       if (connack !== undefined) connection.send(connack);
       // Before MQTT 5, a client cannot know the size limit, so `skipsOversized` keeps its connection open after an
       // oversized packet.

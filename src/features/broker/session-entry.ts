@@ -83,7 +83,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
   readonly connection: string;
   readonly session: Session | RemoteSession;
   /** The Session Present flag of CONNACK. */
-  readonly isPresent: boolean;
+  readonly isSessionPresent: boolean;
   /** With `lastRevision` and `hasNoReceivers`, the last result that `NoSubscriberCheck` cached for this client. */
   lastTopic: string | undefined = undefined;
   lastRevision = -1;
@@ -113,8 +113,8 @@ export class SessionEntry implements ConnectionRef, LastTopic {
     this.#client = client;
     this.clientId = openCommand.clientId;
     this.connection = openCommand.connection.id;
-    this.isPresent = opened.isPresent;
-    this.#packetIdUses = opened.uses;
+    this.isSessionPresent = opened.isSessionPresent;
+    this.#packetIdUses = opened.packetIdUses;
     this.session = opened.isStored
       ? this.#createRemote()
       : new Session(this.clientId, deps.observer, deps.limits, client.holding);
@@ -315,7 +315,7 @@ export class SessionEntry implements ConnectionRef, LastTopic {
       this.#client.close(codes.unspecified, 'its session cannot be reached');
       return;
     }
-    void this.#confirm(this.#deps.cluster.request(this.clientId, { ...this.#openCommand, start: 'again' }));
+    void this.#confirm(this.#deps.cluster.request(this.clientId, { ...this.#openCommand, start: 'reregister' }));
     for (const subscription of this.session.subscriptions.values()) {
       if (subscription.group !== undefined) void this.#store(subscription);
     }

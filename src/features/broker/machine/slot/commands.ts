@@ -22,10 +22,10 @@ export interface OpenCommand {
   /** The verified user, or `undefined` if the broker does not verify users. No other user can take the session over. */
   readonly account: string | undefined;
   /**
-   * `clean` and `resume` reflect the client's Clean Start flag. `again` registers an existing connection that the slot
-   * has forgotten. It never takes over another connection.
+   * `clean` and `resume` reflect the client's Clean Start flag. `reregister` registers an existing connection that the
+   * slot has forgotten. It never takes over another connection.
    */
-  readonly start: 'clean' | 'resume' | 'again';
+  readonly start: 'clean' | 'resume' | 'reregister';
   readonly expiryMs: number;
   readonly will: WillRecord | undefined;
 }
@@ -158,9 +158,9 @@ export type SlotResponse =
        * How often the session has used each QoS 2 packet identifier. The node of the connection derives message ids for
        * deduplication from that. Only set with strict replication, in which a slot never has two owners.
        */
-      readonly uses?: PacketUses | undefined;
+      readonly packetIdUses?: PacketUses | undefined;
       /** The Session Present flag of CONNACK. */
-      readonly isPresent: boolean;
+      readonly isSessionPresent: boolean;
       readonly isStored: boolean;
       readonly subscriptions: readonly PlainSubscription[];
     }

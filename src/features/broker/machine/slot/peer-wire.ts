@@ -60,7 +60,7 @@ const command = kinds<Command>({
     clientId: text,
     connection: connectionLayout,
     account: optional(text),
-    start: oneOf('clean', 'resume', 'again'),
+    start: oneOf('clean', 'resume', 'reregister'),
     expiryMs: uint,
     will: optional(willLayout),
   },
@@ -81,19 +81,19 @@ const command = kinds<Command>({
 });
 
 /**
- * The encoded form of an `opened` response that has `uses`, the session's counters of packet identifiers. It is a
- * separate kind, so that earlier releases can still read `opened`.
+ * The encoded form of an `opened` response that has `packetIdUses`, the session's counters of packet identifiers. It is
+ * a separate kind, so that earlier releases can still read `opened`.
  */
 type Counted = Omit<Extract<SlotResponse, { kind: 'opened' }>, 'kind'> & {
   readonly kind: 'counted';
-  readonly uses: PacketUses;
+  readonly packetIdUses: PacketUses;
 };
 
-const opened = { isPresent: flag, isStored: flag, subscriptions: list(subscriptionLayout) };
+const opened = { isSessionPresent: flag, isStored: flag, subscriptions: list(subscriptionLayout) };
 const wireResponse = kinds<SlotResponse | Counted>({
   done: createDoneLayout(route),
-  // `uses` takes no bytes here. A response that has it is written as `counted`.
-  opened: { ...opened, uses: { write: () => undefined, read: () => undefined } },
+  // `packetIdUses` takes no bytes here. A response that has it is written as `counted`.
+  opened: { ...opened, packetIdUses: { write: () => undefined, read: () => undefined } },
   page: { messages: list(bytes), next: optional(text) },
   slots: { slots: list(uint) },
   checked: { route, isInformed: flag, unknown: list(text) },
@@ -102,15 +102,15 @@ const wireResponse = kinds<SlotResponse | Counted>({
   reports: {
     reports: list(fields<ClientReport>({ kind: text, count: uint, lastAt: uint, why: text, topic: optional(text) })),
   },
-  counted: { ...opened, uses: recordLayouts.uses },
+  counted: { ...opened, packetIdUses: recordLayouts.uses },
 });
 
 const response: Layout<SlotResponse> = {
   write: (writer, value) => {
-    const uses = value.kind === 'opened' ? value.uses : undefined;
+    const packetIdUses = value.kind === 'opened' ? value.packetIdUses : undefined;
     wireResponse.write(
       writer,
-      value.kind === 'opened' && uses !== undefined ? { ...value, kind: 'counted', uses } : value,
+      value.kind === 'opened' && packetIdUses !== undefined ? { ...value, kind: 'counted', packetIdUses } : value,
     );
   },
   read: (reader) => {

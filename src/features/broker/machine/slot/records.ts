@@ -88,7 +88,7 @@ export interface ClientRecord {
   /** True if the session is stored in the slot. Otherwise it lives on the node of the connection. */
   readonly isStored: boolean;
   /** True if the connection resumed an earlier session (Session Present). */
-  readonly isPresent: boolean;
+  readonly isSessionPresent: boolean;
   readonly expiryMs: number;
   readonly will: WillRecord | undefined;
 }
@@ -296,7 +296,7 @@ export const recordLayouts: FieldLayouts<{
     leftAt: uint,
     account: optional(text),
     isStored: flag,
-    isPresent: flag,
+    isSessionPresent: flag,
     expiryMs: uint,
     will: optional(willLayout),
   }),

@@ -3,6 +3,10 @@
  * node of that connection fails. Client ids are hashed into _slots_, and this code runs on the slot's owner. It does no
  * I/O: the `journal` collects changed records, notices to other nodes, and _jobs_, which are stored work such as
  * publishing a will. With the command `check`, a node lists the connections that it still has.
+ *
+ * A persistent session is called _stored_, because it lives in the slot. A `sharedFilter` is the whole filter of a
+ * shared subscription, such as `$share/workers/jobs/#`. A client's `holding` counts what its session uses, such as
+ * memory, against the quotas of its user.
  */
 import type { Sliced } from '../../../../base/time/slices.js';
 import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.js';
@@ -140,10 +144,10 @@ export class SlotClients {
     if (code === undefined) this.#open(command);
     const client = this.findConnected({ clientId: command.clientId, connection: command.connection.id });
     if (client === undefined) return done(code ?? codes.unavailable);
-    const { isPresent, isStored } = client.record;
+    const { isSessionPresent, isStored } = client.record;
     const subscriptions = [...(client.session?.subscriptions.values() ?? [])];
-    const uses = isStored ? this.packetIdUses.open(command.clientId, command.connection.id) : undefined;
-    return { kind: 'opened', isPresent, isStored, subscriptions, ...(uses && { uses }) };
+    const packetIdUses = isStored ? this.packetIdUses.open(command.clientId, command.connection.id) : undefined;
+    return { kind: 'opened', isSessionPresent, isStored, subscriptions, ...(packetIdUses && { packetIdUses }) };
   }
 
   /** Records that the connection has ended. */
@@ -220,21 +224,22 @@ export class SlotClients {
       if (clients.size === 0) this.#byNode.delete(node);
       else if (isGone(node)) for (const client of clients) this.disconnect(client, 'lost');
     }
-    for (const [{ text }, client] of this.subscriptions.members) this.redistributeShared(client, text);
+    for (const [subscription, client] of this.subscriptions.members) this.redistributeShared(client, subscription.text);
     if (this.#journal.now < this.#dueAt) return;
     this.#dueAt = Number.POSITIVE_INFINITY;
     for (const client of this.all.values()) this.#applyDeadlines(client);
   }
 
   /** Passes a disconnected member's messages of a shared subscription to other members, if one of them is connected. */
-  redistributeShared({ clientId, record, session }: SlotClient, shared: string): void {
+  redistributeShared({ clientId, record, session }: SlotClient, sharedFilter: string): void {
     if (record.state === 'connected' || session === undefined || session.sentCount + session.queuedCount === 0) return;
-    if (this.#journal.host.hasConnectedMember(shared, clientId)) this.#shareAll(session, (text) => text === shared);
+    if (!this.#journal.host.hasConnectedMember(sharedFilter, clientId)) return;
+    this.#redistribute(session, (filter) => filter === sharedFilter);
   }
 
-  unsubscribe(client: SlotClient, session: Session, text: string): void {
-    if (session.subscriptions.get(text)?.group !== undefined) this.#leftGroup.add(session);
-    this.subscriptions.delete(client, text);
+  unsubscribe(client: SlotClient, session: Session, filter: string): void {
+    if (session.subscriptions.get(filter)?.group !== undefined) this.#leftGroup.add(session);
+    this.subscriptions.delete(client, filter);
   }
 
   /**
@@ -244,38 +249,44 @@ export class SlotClients {
   redistributeUnsubscribed({ clientId, session }: SlotClient): void {
     if (session === undefined || !this.#leftGroup.delete(session)) return;
     const { host } = this.#journal;
-    this.#shareAll(session, (text) => !session.subscriptions.has(text) && host.hasMember(text, clientId));
+    this.#redistribute(session, (filter) => !session.subscriptions.has(filter) && host.hasMember(filter, clientId));
   }
 
   /**
    * Passes a message to another member. If there is none, the shared subscription has ended, and its messages are
    * dropped (MQTT 5, 4.8.2).
    */
-  share(shared: string, message: Message, except: string): void {
-    const clientId = this.#journal.host.chooseMember(shared, message, except)?.clientId;
+  share(sharedFilter: string, message: Message, excludedClientId: string): void {
+    const clientId = this.#journal.host.chooseMember(sharedFilter, message, excludedClientId)?.clientId;
     if (clientId !== undefined) {
-      this.#journal.addJob({ kind: 'share', message: messageToBytes(message, 0), clientId, shared });
+      this.#journal.addJob({ kind: 'share', message: messageToBytes(message, 0), clientId, shared: sharedFilter });
     }
   }
 
-  #shareAll(session: Session, matches: (shared: string) => boolean): void {
-    for (const { message, shared = '' } of session.takeShared(matches)) this.share(shared, message, session.clientId);
+  #redistribute(session: Session, matches: (sharedFilter: string) => boolean): void {
+    for (const { message, shared: sharedFilter = '' } of session.takeShared(matches)) {
+      this.share(sharedFilter, message, session.clientId);
+    }
   }
 
   /** Returns the reason code with which an `open` is refused, if any. */
   #findRefusal({ clientId, account, start, expiryMs }: OpenCommand): number | undefined {
-    const { counters, limits, quotaAccounting: users } = this.#journal.host;
+    const { counters, limits, quotaAccounting } = this.#journal.host;
     const existing = this.all.get(clientId);
     if (existing !== undefined) this.#applyDeadlines(existing);
     const record = this.all.get(clientId)?.record;
-    // `again` registers a connection that the slot has forgotten. It must not take over a newer one.
-    if (start === 'again') return record === undefined ? undefined : codes.takenOver;
+    // With `reregister`, a node restores the record of an established connection that the slot has lost. It must not
+    // take over a newer one.
+    if (start === 'reregister') return record === undefined ? undefined : codes.takenOver;
     if (record === undefined || !hasSession(record)) {
       if (counters.sessions >= limits.sessionsMax) return codes.quota;
     } else if (isOtherAccount(record.account, account)) return codes.clientIdInvalid;
     if (expiryMs === 0 || record?.isStored === true) return undefined;
     if (this.#journal.isStoreFull) return codes.busy;
-    const refusal = users?.usage.findRefusal(users.payerOf(account, findTenant(clientId)), 'sessions');
+    const refusal = quotaAccounting?.usage.findRefusal(
+      quotaAccounting.payerOf(account, findTenant(clientId)),
+      'sessions',
+    );
     return refusal === undefined ? undefined : codes.quota;
   }
 
@@ -302,22 +313,23 @@ export class SlotClients {
       if (start === 'clean' || !previous.record.isStored) this.end(previous);
     }
     const resumed = this.all.get(clientId);
-    const isPresent = resumed !== undefined;
-    const isStored = isPresent || expiryMs > 0;
+    // This is the flag Session Present of the CONNACK.
+    const isSessionPresent = resumed !== undefined;
+    const isStored = isSessionPresent || expiryMs > 0;
     const record: ClientRecord = {
       connection: { ...connection, at },
       state: 'connected',
       leftAt: 0,
       account,
       isStored,
-      isPresent,
+      isSessionPresent,
       expiryMs,
       will,
     };
     const client = resumed ?? this.#add(clientId, record);
     this.#update(client, record);
     // A connection that is registered again already has its CONNACK, so it waits for no will.
-    if (start !== 'again') this.#journal.awaitWills(clientId, record.connection);
+    if (start !== 'reregister') this.#journal.awaitWills(clientId, record.connection);
     if (client.session !== undefined) this.queues.renew(client.session);
     this.subscriptions.onConnection(client);
     this.queues.attach(client);
@@ -343,7 +355,7 @@ export class SlotClients {
     const { session } = client;
     this.#publishWill(client);
     if (session === undefined) return;
-    this.#shareAll(session, () => true);
+    this.#redistribute(session, () => true);
     this.subscriptions.deleteAll(client, session);
     this.queues.clear(session);
     client.session = undefined;
@@ -367,10 +379,9 @@ export class SlotClients {
   }
 
   #add(clientId: string, record: ClientRecord): SlotClient {
-    const { quotaAccounting: users } = this.#journal.host;
-    // A holding is the account to which the session's memory is charged.
-    const holding = users?.usage.open(
-      new SessionPayer(users, record.account, findTenant(clientId)),
+    const { quotaAccounting } = this.#journal.host;
+    const holding = quotaAccounting?.usage.open(
+      new SessionPayer(quotaAccounting, record.account, findTenant(clientId)),
       record.isStored ? 'stored' : 'memory',
     );
     // The client id counts twice, because it is also in the keys of its records.
@@ -418,24 +429,24 @@ export class SlotClients {
  */
 class SessionPayer implements Payer {
   readonly owner: string;
-  readonly #users: SlotUsage;
+  readonly #quotaAccounting: SlotUsage;
   readonly #account: string | undefined;
   readonly #tenant: string | undefined;
 
-  constructor(users: SlotUsage, account: string | undefined, tenant: string | undefined) {
-    this.owner = users.payerOf(account, tenant).owner;
+  constructor(quotaAccounting: SlotUsage, account: string | undefined, tenant: string | undefined) {
+    this.owner = quotaAccounting.payerOf(account, tenant).owner;
     this.#tenant = tenant;
-    this.#users = users;
+    this.#quotaAccounting = quotaAccounting;
     this.#account = account;
   }
 
   get quotas(): Quotas {
-    return this.#users.payerOf(this.#account, this.#tenant).quotas;
+    return this.#quotaAccounting.payerOf(this.#account, this.#tenant).quotas;
   }
 
-  /** If the payer is a tenant, the user within it, who may have separate quotas. */
+  /** If a tenant pays, this is the user within that tenant, whose own quotas apply too. */
   get part(): Payer | undefined {
-    return this.#users.payerOf(this.#account, this.#tenant).part;
+    return this.#quotaAccounting.payerOf(this.#account, this.#tenant).part;
   }
 }
 
