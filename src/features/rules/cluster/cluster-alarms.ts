@@ -92,10 +92,11 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
     .filter((sortKey) => firstCutKey === undefined || sortKey < firstCutKey)
     .toSorted()
     .slice(0, query.limit);
-  // The list is also partial while the cluster has lost contact with a node, which may be raising alarms on the other
-  // side of a network partition.
-  const partial =
-    !isComplete || hasErrors || parts.some((part) => part.partial) || node.cluster.partition.lostCount > 0;
+  // A node that the cluster has lost contact with may be raising alarms on the other side of a network partition. It
+  // cannot do so for a strict rule whose slots all have an owner on this side.
+  const areAllStrict = parts.length > 0 && parts.every(({ isStrict }) => isStrict === true);
+  const mayHaveOtherOwners = node.cluster.partition.lostCount > 0 && !areAllStrict;
+  const partial = !isComplete || hasErrors || mayHaveOtherOwners || parts.some((part) => part.partial);
   const next = found.size > sortKeys.length ? { next: sortKeys.at(-1) ?? '' } : {};
   return {
     alarms: sortKeys.flatMap((sortKey) => found.get(sortKey) ?? []),

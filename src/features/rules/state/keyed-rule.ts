@@ -332,6 +332,7 @@ export class KeyedRule {
       slots: placed.slots,
       served: slots.map((slot) => [slot.index, slot.alarms.size]),
       partial: this.state.hasBacklog || slots.some(({ index }) => placed.isPartial(index)),
+      isStrict: placed.isStrict,
     };
   }
 

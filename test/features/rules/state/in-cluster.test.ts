@@ -70,6 +70,15 @@ describe('stateful rules in a cluster', () => {
     assert.deepEqual([partial, moving], [true, true]);
   });
 
+  it('return a complete list after the failover of a strict rule @slow', async () => {
+    const { cluster } = await start(`${alarm}strict: true`, voters);
+    await send(cluster, 'a', devices, true);
+    cluster.kill('c', 'reset');
+    await cluster.pass(30_000);
+    const { total, partial } = await list(cluster, 'a');
+    assert.deepEqual([cluster.node('a').cluster.partition.lostCount, total, partial], [1, 30, false]);
+  });
+
   it('mark the list on each side of a partition as partial, and merge the user actions of both', async () => {
     const rules = await start(alarm, {}, ['a', 'b']);
     const { cluster } = rules;
