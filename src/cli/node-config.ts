@@ -54,13 +54,17 @@ export function checkNodeConfig(config: string): NodeConfig {
     !isLoopbackHost(node.host) &&
     (node.key ?? node.tls) === undefined &&
     node.insecure !== true;
-  // Called only to validate the options. A dummy cluster key keeps a missing one from being an error.
-  resolveNodeOptions({ key: dummyVariableValue, ...node }, createOptionSources());
+  // Called only to validate the options. A dummy cluster key and data directory keep missing ones from being errors.
+  resolveNodeOptions(
+    { key: dummyVariableValue, ...node, data: node.data ?? dummyVariableValue },
+    createOptionSources(),
+  );
   const missingValueWarnings = isUnprotected
     ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`]
     : [];
-  if (node.edge !== undefined && node.data === undefined) {
-    missingValueWarnings.push(`config file ${config} has no data, so the edge needs --data or SCALEBUS_DATA`);
+  if (node.data === undefined && ((node.edge ?? node.copies) !== undefined || Boolean(node.history))) {
+    const subject = node.edge === undefined ? 'node' : 'edge';
+    missingValueWarnings.push(`config file ${config} has no data, so the ${subject} needs --data or SCALEBUS_DATA`);
   }
   return { ...resolved, warnings: [...warnings, ...missingValueWarnings] };
 }

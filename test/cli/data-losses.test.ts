@@ -49,7 +49,7 @@ describe('commands that delete stored data @slow', () => {
     const commits = await node.resources.history();
     for (const command of [applyKeep('1d'), ['rollback'], ['delete', 'rule/r']]) {
       assert.match(await run([...command, '--dry-run']), /! deletes .*within a day.*\ndry run, nothing changed\ndone$/);
-      assert.match(await run(command, false), /! deletes .*\nasked\n.*failed$/s);
+      assert.match(await run(command, false), /^\S+ will be \w+\n! deletes .*\nasked\n.*failed$/s);
     }
     assert.match(
       await run(['diff', ...applyKeep('1d').slice(1)]),

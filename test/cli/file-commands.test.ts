@@ -74,6 +74,12 @@ describe('scalebus check', () => {
     );
   });
 
+  it('only warns of a missing data directory, which often comes from a flag', async () => {
+    for (const text of ['{ copies: 3, registry: true }', 'history: true']) {
+      assert.match((await check({ 'a.yaml': text })).text, /^warning: .*needs --data or SCALEBUS_DATA\na\.yaml: ok/);
+    }
+  });
+
   it('rejects, with its location, what the console or the history would reject at startup', async () => {
     const cases = {
       'httpTrustedProxies: [nonsense]': /a\.yaml:1:22: .*IP address/,

@@ -29,7 +29,7 @@ export async function confirmLosses<Input>(
     return { changes: [] };
   });
   const changesWithLosses = changes.filter(({ deletes }) => deletes !== undefined);
-  for (const line of changesWithLosses.flatMap((change) => changeToLines(change))) terminal.note(line);
+  for (const line of changesWithLosses.flatMap((change) => changeToLines(change, true))) terminal.note(line);
   if (changesWithLosses.length === 0) return toInput(options);
   const continuesOnTimeout = options.purge !== true;
   const prompt = `Delete this data? Without an answer in ${promptTimeoutMs / 1000} s, the command ${continuesOnTimeout ? 'continues' : 'ends'}.`;

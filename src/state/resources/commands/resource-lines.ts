@@ -167,11 +167,11 @@ export function differenceToLines(difference: ResourceDifference): readonly stri
 }
 
 /** Formats a change, with what it breaks and deletes. */
-export function changeToLines(change: ResourceChange): readonly string[] {
+export function changeToLines(change: ResourceChange, isPending = false): readonly string[] {
   const effects = [...(change.breaks ?? []).map((text) => `breaks ${text}`), ...describeLosses(change)];
-  return [changeToText(change), ...effects.map((text) => pc.yellow(`! ${escapeControls(text)}`))];
+  return [changeToText(change, isPending), ...effects.map((text) => pc.yellow(`! ${escapeControls(text)}`))];
 }
 
-function changeToText({ id, action }: ResourceChange): string {
-  return `${pc.cyan(id)} ${action}`;
+function changeToText({ id, action }: ResourceChange, isPending = false): string {
+  return `${pc.cyan(id)} ${isPending ? 'will be ' : ''}${action}`;
 }
