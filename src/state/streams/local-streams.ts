@@ -188,10 +188,10 @@ export class LocalStreams implements StreamHost {
     this.#parts.protectUnsentRecords?.(storage.log);
     const leader = new StreamLeader(name, definition, storage, this.leaderParts);
     return leader.openThen(async () => {
-      const sinceMs = await findLastTime(storage.localLog);
-      // Events that were published while the stream had no leader are missing, and a gap record says so. It starts at
-      // the last record, or at the creation of an empty stream. But this node may have subscribed to the stream's
-      // topics before it became the leader, and if that early feed is complete, nothing is missing.
+      const sinceMs = storage.stoppedMs ?? (await findLastTime(storage.localLog));
+      // Events that were published while the stream had no leader are missing, and a gap record says so. It starts at a
+      // graceful shutdown, at the last record, or at the creation of an empty stream. But this node may have subscribed
+      // to the stream's topics before it became the leader, and if that early feed is complete, nothing is missing.
       const earlyFeed = storage.findEarlyFeed();
       const stream = new HostedStream(leader, this.#parts, this.#appendDeadLetter, earlyFeed);
       this.#streams.set(name, stream);

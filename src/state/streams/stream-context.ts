@@ -134,6 +134,8 @@ export interface ReplicatedStorage {
   readonly checkLeader: () => Promise<void>;
   /** True if this node has just defined the stream, so it has missed no events. */
   readonly isNew: boolean;
+  /** When recording ended, if this node was the last leader and shut down gracefully. */
+  readonly stoppedMs: number | undefined;
   /** Returns the subscription that this node started for a handover from the previous leader, if any. */
   readonly findEarlyFeed: () => EarlyFeed | undefined;
 }

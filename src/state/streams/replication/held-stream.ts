@@ -60,6 +60,11 @@ export interface HeldRow extends StreamMetadata {
    * end of its log. A disk that was restored from an earlier backup does not have this marker.
    */
   readonly stopped?: { readonly run: string; readonly next: number };
+  /**
+   * Set by a leader that shuts down gracefully: it recorded the stream's topics until `untilMs`, and the log then ended
+   * at `next`. It says nothing about a log with another end.
+   */
+  readonly recorded?: { readonly untilMs: number; readonly next: number };
 }
 
 /** Throws `incompatible` for the row of a newer release. */
@@ -383,6 +388,11 @@ export class HeldStream {
   async markStopped(): Promise<void> {
     if (this.#log === undefined || !this.isProven || this.#row.definition.strict !== true) return;
     await this.#trySave({ stopped: { run: this.run, next: this.#log.end } });
+  }
+
+  /** Stores `HeldRow.recorded`. Never rejects: without it, the next gap only begins earlier. */
+  async markRecorded(untilMs: number): Promise<void> {
+    if (this.#log !== undefined) await this.#trySave({ recorded: { untilMs, next: this.#log.end } });
   }
 
   /** Truncates the log, so that its next record gets the sequence `from`. */

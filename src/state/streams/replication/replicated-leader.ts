@@ -108,6 +108,12 @@ export class ReplicatedLeader {
     return this.#electable.some((name) => hasFailed || name === this.#healthyFollower);
   }
 
+  /** The time until which this leader has recorded the topics of the stream, or `undefined` if it records none. */
+  get recordedUntilMs(): number | undefined {
+    const recorder = this.#hosted?.recorder;
+    return recorder && (recorder.failingSinceMs ?? this.#parts.clock.wallMs());
+  }
+
   /** True if this node must step down: its start has failed, it is deposed, or a follower should lead instead. */
   get mustStepDown(): boolean {
     return (
@@ -133,6 +139,7 @@ export class ReplicatedLeader {
       inSyncFollowers: () => this.replicaSet.inSync.names,
       checkLeader: () => this.replicaSet.inSync.checkLeader(),
       isNew: row.terms.length === 1,
+      stoppedMs: row.recorded?.next === this.#held.log.end ? row.recorded.untilMs : undefined,
       findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),
     });
     try {

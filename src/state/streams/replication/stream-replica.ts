@@ -339,11 +339,13 @@ export class StreamReplica {
    */
   async stop(): Promise<void> {
     const error = new ClusterError('unavailable', `node ${this.#parts.self}, the leader of this stream, stops`);
+    const recordedUntilMs = this.#leader?.recordedUntilMs;
     await this.#leader?.handOverRecording();
     await this.#leader?.drain(error);
     this.#isEnded = true;
     await this.#steps;
     this.#endLeadership(error);
+    if (recordedUntilMs !== undefined) await this.#held.markRecorded(recordedUntilMs);
     await this.#held.markStopped();
     await this.#held.close();
   }
