@@ -3,6 +3,8 @@ import { createYield } from '../../base/time/turns.js';
 import { type Absence, dataOwnersOf, type ResourceView } from '../../host/data-owners.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { retainedRecordsOf } from '../placement/api/retained-records.js';
+import { deleteVoidClaims } from '../placement/api/void-claims.js';
+import { registry } from '../registry/feature.js';
 import { backlogToSinkId } from '../sinks/api/backlog-names.js';
 import { streams as streamsFeature } from '../streams/feature.js';
 import type { ResourceMirror } from './resource-mirror.js';
@@ -43,7 +45,10 @@ export function followGraces(host: FeatureHost, mirror: ResourceMirror): void {
     isSweeping = true;
     try {
       await sweep(host);
-      isClean = idsInGracePeriod.length === 0;
+      // A low disk ends a grace period only on its own node, so it must not affect the registry.
+      const isGone = (id: string): boolean => dataOwners.isGone(id) && !idsInGracePeriod.includes(id);
+      const hasDeletedClaims = mirror.log.graces.size === 0 || (await deleteVoidClaims(host.api(registry), isGone));
+      isClean = hasDeletedClaims && idsInGracePeriod.length === 0;
     } catch (error) {
       logger.info('the data of a deleted resource could not be deleted yet', { error });
     }

@@ -195,7 +195,7 @@ function archivePrefixOf(revision: number): string {
  * The id of the resource that owns a role, such as `rule/hot` for `rule-strict/hot`. Empty for the role of another
  * feature.
  */
-function roleToResourceId(role: string): string {
+export function roleToResourceId(role: string): string {
   const [, kind, name] = /^(?:messages\/)?(rule|receiver)[a-z-]*\/(.+)$/.exec(role) ?? [];
   return kind === undefined ? '' : `${kind}/${name}`;
 }
