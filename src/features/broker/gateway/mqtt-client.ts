@@ -331,7 +331,9 @@ export class MqttClient implements DeviceClient, PortHandlers {
   #disconnect(reason: MqttReason, endReason: DisconnectReason): void {
     if (this.#hasEnded) return;
     const { connection, terms } = this.#deps;
-    if (terms.level === 5) connection.send(writeReason('disconnect', reasonCodes[reason]));
+    // libmosquitto up to 2.0.14 never reconnects after a DISCONNECT, so a listener that stops omits this optional
+    // packet.
+    if (terms.level === 5 && reason !== 'stopping') connection.send(writeReason('disconnect', reasonCodes[reason]));
     this.#end(endReason);
     // A client that does not read would delay a graceful close.
     if (endReason === 'silent') connection.destroy();

@@ -823,7 +823,7 @@ describe('an MQTT listener', () => {
       assert.equal(client.closed, true);
     });
 
-    it('the listener notifies every client, and waits no longer than its timeout', async () => {
+    it('the listener closes every connection, and waits no longer than its timeout', async () => {
       const fixture = await new MqttFixture({ stopTimeoutMs: 500 }).start();
       const first = await fixture.connect({ clientId: 'c1', will });
       const old = await fixture.connect({ clientId: 'c2', protocolVersion: 4 });
@@ -833,7 +833,7 @@ describe('an MQTT listener', () => {
       await fixture.simulator.settle(fixture.server.stop(), 5000);
       assert.ok(fixture.simulator.now() - before <= 510);
       await first.turn();
-      assert.deepEqual(first.take(), ['disconnect 0x8b']);
+      assert.deepEqual(first.take(), []);
       assert.deepEqual([first.closed, old.closed, mute.closed], [true, true, true]);
       assert.deepEqual(fixture.owner.takeLog().slice(2), ['c1 says b/1/event/gone', 'c1 stopping', 'c2 stopping']);
       await fixture.simulator.settle(fixture.server.stop(), 10);

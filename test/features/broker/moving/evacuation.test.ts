@@ -3,7 +3,7 @@ import { SimBrokers } from '../../../../src/testing/scenarios/broker/sim-brokers
 import { drain } from '../../../../src/host/operations-service/drain.js';
 import { readinessOf } from '../../../../src/host/readiness.js';
 import { withReplication } from '../../../../src/testing/sim-cluster.js';
-import { nodes } from '../cluster-fixture.js';
+import { connect, nodes } from '../cluster-fixture.js';
 import { RoamingFleet } from './roaming-fleet.js';
 
 describe('a node that stops with many MQTT clients @slow', function () {
@@ -61,5 +61,15 @@ describe('a node that stops with many MQTT clients @slow', function () {
     await cluster.pass(3000);
     assert.equal(brokers.broker('a').clients.size, 0);
     await cluster.settle(stopped);
+  });
+});
+
+describe('a broker that stops while no other one runs', () => {
+  it('sends no DISCONNECT, after which old versions of libmosquitto would not return', async () => {
+    const brokers = await new SimBrokers(1, ['a']).startAll();
+    const client = await connect(brokers, 'a', { clientId: 'c' });
+    await brokers.cluster.settle(brokers.cluster.stop('a'));
+    await brokers.cluster.until(() => client.state === 'away');
+    assert.equal(client.lastDisconnect, undefined);
   });
 });
