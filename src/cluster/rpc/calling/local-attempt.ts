@@ -3,7 +3,8 @@ import type { LocalCheck } from './local-check.js';
 import type { AttemptListener, StreamAttempt } from './stream-attempt.js';
 import type { ErrorOrigin } from '../../../base/error-body.js';
 import { readError, writeError } from '../remote-error.js';
-import type { ResponsePort, ServedCall } from '../serving/served-call.js';
+import type { ResponsePort } from '../serving/response-port.js';
+import type { ServedCall } from '../serving/served-call.js';
 
 /**
  * An attempt of a stream or channel call whose handler is on this node, as the caller sees it. Values are passed by
@@ -29,7 +30,7 @@ export class LocalAttempt implements StreamAttempt {
   request(count: number): void {
     if (this.port.ended) return;
     this.port.handlerCredit += count;
-    this.served?.credited();
+    this.served?.stream?.credited();
   }
 
   next(value: unknown): void {
@@ -37,11 +38,11 @@ export class LocalAttempt implements StreamAttempt {
     // `passItem` returns the value itself, unless the option `checkValues` makes it behave as if it had been sent.
     const item = this.#check.passItem(value);
     this.port.inputCredit -= 1;
-    this.served?.receive(item);
+    this.served?.stream?.receive(item);
   }
 
   complete(): void {
-    this.served?.receiveEnd();
+    this.served?.stream?.endInput();
   }
 
   fail(error: ClusterError): void {

@@ -22,7 +22,8 @@ import { LinkCodec } from '../link-values.js';
 import { findSizeError } from '../payload-size.js';
 import { decodeData, releaseData } from '../raw-codec.js';
 import { readError, toFailedAttempt, writeError } from '../remote-error.js';
-import type { ResponsePort, ServedCall } from '../serving/served-call.js';
+import type { ResponsePort } from '../serving/response-port.js';
+import type { ServedCall } from '../serving/served-call.js';
 import type { Target } from './target.js';
 
 /**

@@ -55,7 +55,7 @@ export class DecodingSink implements StreamSink, ValueReceiver {
         if (value !== undefined) this.#accountCall?.chargeValue(value);
         this.#state = 'started';
         this.#call.start(value);
-      } else if (this.#call.receive(value)) this.#accountCall?.chargeValue(value);
+      } else if (this.#call.stream?.receive(value) !== false) this.#accountCall?.chargeValue(value);
       else this.fail(creditExceededError());
     } catch (error) {
       this.fail(ClusterError.from(error, 'overloaded'));

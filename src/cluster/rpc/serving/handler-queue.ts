@@ -1,7 +1,8 @@
 import { isSystemService } from '../../access/system-names.js';
 import { ClientScheduler } from '../../link/client-scheduler.js';
 import type { TurnClock } from '../turn-clock.js';
-import type { ServedCall, ServingContext } from './served-call.js';
+import type { ServedCall } from './served-call.js';
+import type { ServingContext } from './serving-context.js';
 
 /**
  * Calls are queued once the node has handled calls for this long without a break. Thousands of cheap calls stay below

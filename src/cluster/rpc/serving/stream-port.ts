@@ -12,7 +12,8 @@ import { decodeData, isRawValue } from '../raw-codec.js';
 import { readError, writeError } from '../remote-error.js';
 import { creditExceededError } from './account-sink.js';
 import type { AccountCall } from './link-accounts.js';
-import type { ResponsePort, ServedCall } from './served-call.js';
+import type { ResponsePort } from './response-port.js';
+import type { ServedCall } from './served-call.js';
 
 /** The result of `encodeAhead`. */
 class EncodedValue {
@@ -126,7 +127,7 @@ export class StreamPort implements ResponsePort, StreamSink {
   onNext(payload: PayloadView): void {
     try {
       const value = this.read(payload);
-      if (this.call?.receive(value) === false) this.call.refuse(creditExceededError());
+      if (this.call?.stream?.receive(value) === false) this.call.refuse(creditExceededError());
       else this.#accountCall?.chargeValue(value);
     } catch (error) {
       this.call?.fail(ClusterError.from(error, 'invalid-value'));
@@ -134,7 +135,7 @@ export class StreamPort implements ResponsePort, StreamSink {
   }
 
   onComplete(): void {
-    this.call?.receiveEnd();
+    this.call?.stream?.endInput();
   }
 
   onFail(streamError: StreamFault): void {
@@ -149,7 +150,7 @@ export class StreamPort implements ResponsePort, StreamSink {
   }
 
   onCredit(): void {
-    this.call?.credited();
+    this.call?.stream?.credited();
   }
 
   onCancel(): void {

@@ -1,0 +1,39 @@
+import type { LateWork } from '../../access/late-handlers.js';
+import type { ServingContext } from './serving-context.js';
+
+/**
+ * The accounting for a handler that runs although no caller waits for it, because its call has ended or is one-way. No
+ * caller limits the number of such handlers, so their memory is charged from construction until the handler ends.
+ */
+export class LateHandler {
+  readonly #shared: ServingContext;
+  readonly #isBuiltIn: boolean;
+  readonly #releaseMemory: (() => void) | undefined;
+  #delaysStop = false;
+
+  constructor(shared: ServingContext, work: LateWork) {
+    this.#shared = shared;
+    this.#isBuiltIn = work.isBuiltIn;
+    this.#releaseMemory = shared.usage?.lateHandlers?.add(this, work);
+  }
+
+  /** Makes a stop of the node wait for the handler. Built-in services stop their own work. */
+  delayStop(): void {
+    if (this.#delaysStop || this.#isBuiltIn) return;
+    this.#delaysStop = true;
+    this.#shared.countLate(1);
+  }
+
+  /**
+   * Ends the accounting. If the handler's source is still closing, its memory stays charged until `closing` settles.
+   * Idempotent.
+   */
+  end(closing?: unknown): void {
+    const release = this.#releaseMemory;
+    if (closing === undefined) release?.();
+    else if (release !== undefined) void Promise.resolve(closing).then(release, release);
+    if (!this.#delaysStop) return;
+    this.#delaysStop = false;
+    this.#shared.countLate(-1);
+  }
+}

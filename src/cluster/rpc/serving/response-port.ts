@@ -1,0 +1,27 @@
+import type { Clock } from '../../../base/clock.js';
+import type { ClusterError } from '../../../base/errors.js';
+import type { Link } from '../../link/api.js';
+
+/** The way back to the caller of a served call: an RSocket stream, or a local call. */
+export interface ResponsePort {
+  /** Name of the calling node. */
+  readonly caller: string;
+  /** The caller's link. `undefined` for a local call. */
+  readonly link?: Link;
+  /** Number of items that may be sent now. */
+  readonly credit: number;
+  /**
+   * Encodes a large value asynchronously, and resolves with a replacement to pass to `item` or `answer`. Returns
+   * `undefined` if the value can be sent as it is.
+   */
+  encodeAhead?(value: unknown, clock: Clock): Promise<unknown> | undefined;
+  /** Sends one of many items. Throws `invalid-value` when the codec refuses it. */
+  item(value: unknown): void;
+  /** Sends the single response. Throws `invalid-value` when the codec refuses it. */
+  answer(value: unknown): void;
+  complete(): void;
+  /** Sends an error. `ran` is false if no handler was entered, or if the handler threw `notExecuted`. */
+  fail(error: ClusterError, ran: boolean): void;
+  /** Grants the caller of a channel credit for `count` more items. */
+  request(count: number): void;
+}

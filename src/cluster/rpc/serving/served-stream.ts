@@ -1,0 +1,165 @@
+import type { ClusterError } from '../../../base/errors.js';
+import type { HeldItems } from '../../access/held-items.js';
+import { noQuotas } from '../../access/machine/quotas.js';
+import { isSystemService } from '../../access/system-names.js';
+import { CreditedQueue } from '../credited-queue.js';
+import { isPushing, type Pump, type PumpTarget, startPump } from '../pump.js';
+import { prepareOutput, prepareOutputSync } from './call-output.js';
+import type { ServedMethod } from './registration.js';
+import type { ResponsePort } from './response-port.js';
+import { checkValueSync } from './schema-check.js';
+import type { ServedCall } from './served-call.js';
+import type { ServingContext } from './serving-context.js';
+
+type Call = Pick<ServedCall, 'hasEnded' | 'signal' | 'login' | 'complete' | 'fail' | 'inSourceContext'>;
+
+/**
+ * Moves the items of a served stream or channel. Its `ServedCall` runs the handler, and decides when the call ends.
+ *
+ * The handler returns a *source* of items, such as an async iterable or an Observable. A *pump* reads the source as the
+ * caller grants credit, and passes each item to this object, which validates and sends it. In a channel the caller
+ * sends items too, which wait in a queue that is the handler's input.
+ */
+export class ServedStream implements PumpTarget {
+  readonly #call: Call;
+  readonly #shared: ServingContext;
+  readonly #method: ServedMethod;
+  readonly #port: ResponsePort;
+  /** Number of items sent or received so far. */
+  itemCount = 0;
+  /** The caller's items. Set only for a channel, when it starts. */
+  #input: CreditedQueue<unknown> | undefined;
+  /** Set once the handler has returned its source. */
+  #pump: Pump | undefined;
+  /** True if the source pushes its items, as an Observable or a `fromCredit` producer does. */
+  #hasPushSource = false;
+  /** Charges the memory of outgoing items to the caller's login, if there is one. */
+  #itemMemory: HeldItems | undefined;
+
+  constructor(call: Call, shared: ServingContext, method: ServedMethod, port: ResponsePort) {
+    this.#call = call;
+    this.#shared = shared;
+    this.#method = method;
+    this.#port = port;
+  }
+
+  get hasSource(): boolean {
+    return this.#pump !== undefined;
+  }
+
+  /** After `stop`: a promise that settles when the source has closed. */
+  get closing(): unknown {
+    return this.#pump?.closing;
+  }
+
+  /** Returns the input of a channel's handler. `first` is the item that came with the request, if any. */
+  openInput(first: unknown): AsyncIterable<unknown> {
+    const { inputWindow } = this.#shared;
+    const input = new CreditedQueue<unknown>(inputWindow, {
+      request: (count) => this.#port.request(count),
+      cancel: () => undefined,
+    });
+    this.#input = input;
+    if (first !== undefined) this.receive(first);
+    // The item that came with the request takes a place in the queue.
+    this.#port.request(first === undefined ? inputWindow : inputWindow - 1);
+    return input;
+  }
+
+  /** Validates and queues an item of the caller. Returns false if the caller had no credit for it. */
+  receive(value: unknown): boolean {
+    if (this.#call.hasEnded || this.#input === undefined) return true;
+    this.itemCount += 1;
+    const { input: schema } = this.#method;
+    try {
+      return this.#input.push(schema === undefined ? value : checkValueSync(schema, value, 'input'));
+    } catch (error) {
+      this.#call.fail(error);
+      return true;
+    }
+  }
+
+  /** The caller's items that the handler has not read. `undefined` unless this is a channel. */
+  listUnread(): unknown {
+    return this.#input?.listHeld();
+  }
+
+  /**
+   * Ends the input of a channel. With a `reason` it fails, so that a handler never mistakes partial input for complete
+   * input. The exception is a handler that has returned a push source. It reads its input in a task that nobody awaits,
+   * where the error would be an unhandled rejection.
+   */
+  endInput(reason?: ClusterError): void {
+    if (reason === undefined || this.#hasPushSource) this.#input?.end();
+    else this.#input?.fail(reason);
+  }
+
+  /** Starts to send the items of the handler's source. That may end the call synchronously. */
+  send(source: unknown): void {
+    this.#hasPushSource = isPushing(source);
+    this.#itemMemory = this.#holdItems();
+    this.#pump = this.#call.inSourceContext(() => startPump(source, this));
+  }
+
+  /** Resumes the pump, because the caller has granted credit. */
+  credited(): void {
+    const pump = this.#pump;
+    if (!this.#call.hasEnded && pump !== undefined) this.#call.inSourceContext(() => pump.onCreditAvailable());
+  }
+
+  /** Closes the source. */
+  stop(): void {
+    this.#pump?.stop();
+    this.#itemMemory?.close();
+    this.#itemMemory = undefined;
+  }
+
+  /** The members from here to `dropped` implement `PumpTarget`. */
+  get credit(): number {
+    return this.#call.hasEnded ? 0 : this.#port.credit;
+  }
+
+  get signal(): AbortSignal {
+    return this.#call.signal;
+  }
+
+  check(value: unknown, mayWait: boolean): unknown {
+    // The item may wait for credit, so its memory is charged. It is marked as processed immediately, but stays charged
+    // until the next item, because its source retains it until then.
+    this.#itemMemory?.add(value);
+    this.#itemMemory?.markProcessed();
+    return mayWait
+      ? prepareOutput(this.#method, value, this.#port, this.#shared.clock)
+      : prepareOutputSync(this.#method, value);
+  }
+
+  item(value: unknown): void {
+    this.itemCount += 1;
+    if (!this.#call.hasEnded) this.#port.item(value);
+  }
+
+  complete(): void {
+    this.#call.complete();
+  }
+
+  fail(error: unknown): void {
+    this.#call.fail(error);
+  }
+
+  dropped(count: number): void {
+    this.#shared.onItemsDropped(count);
+  }
+
+  /**
+   * Starts charging the memory of outgoing items to the caller's login. That is not needed for a local caller, which
+   * accounts its items itself, nor for a built-in service that sends to an edge (a connected cluster), whose items are
+   * bytes or shared events.
+   */
+  #holdItems(): HeldItems | undefined {
+    const { link } = this.#port;
+    if (link === undefined || (link.peer.account !== undefined && isSystemService(this.#method.service)))
+      return undefined;
+    const owner = this.#call.login;
+    return owner === undefined ? undefined : this.#shared.usage?.holdItems({ owner, quotas: noQuotas });
+  }
+}
