@@ -8,12 +8,13 @@ import {
   readField,
   withoutCode,
 } from './errors.js';
+import { addMarks, type ErrorMarks, marksOf, readMarks } from './error-marks.js';
 import { stringify } from './plain-json.js';
 import { bytesToText, textToBytes } from './text.js';
 
 /**
  * Errors on the wire: JSON in the data of an RSocket ERROR frame, readable by any client.
- * `{ code, message, node, details?, stack?, causes?: [{ name, message, stack? }] }`
+ * `{ code, message, node, details?, stack?, causes?: [{ name, message, stack? }], blame?, retried? }`
  */
 
 /** The node that sends an error. */
@@ -35,11 +36,16 @@ const bodyMax = 131_072;
  * Encodes an error, and truncates its strings. Never throws: parts that JSON cannot carry are omitted, because every
  * error must be sendable.
  */
-export function writeErrorBody(error: ClusterError, origin: ErrorOrigin): Uint8Array {
+export function writeErrorBody(
+  error: ClusterError,
+  origin: ErrorOrigin,
+  marks: ErrorMarks = marksOf(error),
+): Uint8Array {
   const body: Record<string, unknown> = {
     code: error.code,
     message: withoutCode(errorText(error)).slice(0, messageLengthMax),
     node: error.node ?? origin.node,
+    ...marks,
   };
   const details = toJson(error.details);
   if (details !== undefined) body['details'] = details;
@@ -78,12 +84,13 @@ export function readErrorBody({ data, node, ran, code }: ErrorFrame): ClusterErr
   const errorCode = typeof bodyCode === 'string' && isErrorCode(bodyCode) ? bodyCode : code;
   // An error that was relayed by several nodes names its origin only once.
   const originSuffix = message.endsWith(`(at ${originNode})`) ? '' : ` (at ${originNode})`;
-  return new ClusterError(errorCode, `${message}${originSuffix}`, {
+  const error = new ClusterError(errorCode, `${message}${originSuffix}`, {
     node: originNode,
     ran,
     details: body['details'],
     cause: buildCauses(body),
   });
+  return addMarks(error, readMarks(body));
 }
 
 /**
@@ -94,12 +101,13 @@ export function toReceivedError(error: ClusterError, origin: ErrorOrigin): Clust
   const data = writeErrorBody(error, origin);
   const ran = mayHaveRun(error);
   const { code, node, details } = readErrorBody({ data, node: origin.node, ran, code: error.code });
-  return new ClusterError(code, withoutCode(error.message), {
+  const received = new ClusterError(code, withoutCode(error.message), {
     node: node ?? origin.node,
     ran,
     details,
     cause: error.cause,
   });
+  return addMarks(received, marksOf(error));
 }
 
 /** Returns a plain copy of the details if JSON can carry them and they are small, and otherwise `undefined`. */

@@ -49,6 +49,7 @@ import type {
 } from './rpc-manager.js';
 import { RpcMetrics } from './rpc-metrics.js';
 import { type ResolvedRpcOptions, resolveRpcOptions, type RpcOptions } from './rpc-options.js';
+import { ServerErrorLog } from './server-errors.js';
 import type {
   CallAllResult,
   CallContext,
@@ -194,6 +195,7 @@ export class NodeRpc implements RpcManager, Startable {
         });
       },
       onHandlerError: ({ service, name: method }, error) => logHandlerBug(logger, { service, method }, error),
+      serverErrors: new ServerErrorLog(clock, logger),
     };
     const { foreignCodecs, accounts, forwardsClients } = deps;
     const values = new LinkCodecs(codec, deps.readHeapLimit);

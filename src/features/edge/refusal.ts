@@ -1,7 +1,8 @@
+import { addMarks, type ErrorMarks, marksOf, readMarks } from '../../base/error-marks.js';
 import { ClusterError, isErrorCode, withoutCode } from '../../base/errors.js';
 
 /** Wire form of an error on the link between an edge and its hub. */
-export interface Refusal {
+export interface Refusal extends ErrorMarks {
   readonly kind: 'refusal';
   /** Id of the request or call that failed. */
   readonly id: number;
@@ -11,11 +12,12 @@ export interface Refusal {
 
 /** Converts an error to the message that reports it to the other side. */
 export function errorToRefusal(id: number, error: unknown): Refusal {
-  const { code, message } = ClusterError.from(error, 'internal');
-  return { kind: 'refusal', id, code, text: message };
+  const known = ClusterError.from(error, 'internal');
+  return { kind: 'refusal', id, code: known.code, text: known.message, ...marksOf(known) };
 }
 
 /** Converts a refusal from the other side to an error for the caller. */
-export function refusalToError({ code, text }: Refusal): ClusterError {
-  return new ClusterError(isErrorCode(code) ? code : 'remote', withoutCode(text));
+export function refusalToError(refusal: Refusal): ClusterError {
+  const { code, text } = refusal;
+  return addMarks(new ClusterError(isErrorCode(code) ? code : 'remote', withoutCode(text)), readMarks(refusal));
 }

@@ -7,6 +7,7 @@ import type { Contexts } from '../../cluster/rpc/context-types.js';
 import { metaHeader, readMeta } from '../../cluster/rpc/context-meta.js';
 import type { KeyedCall } from '../../cluster/rpc/idempotency-key.js';
 import { isNotExecuted } from '../../cluster/rpc/not-executed.js';
+import { findMarksAtServer } from '../../cluster/rpc/server-errors.js';
 import { isPlainDataSchema } from '../../cluster/rpc/plain-data.js';
 import { onAbort, unlessAborted } from '../../base/abort-listener.js';
 import { base64ToBytes, bytesToBase64 } from '../../base/base64.js';
@@ -14,6 +15,7 @@ import { emptyBytes } from '../../base/bytes.js';
 import { after } from '../../base/clock.js';
 import { findDataError, isPlainObject } from '../../base/data.js';
 import { readErrorBody, writeErrorBody } from '../../base/error-body.js';
+import { addMarks, marksOf } from '../../base/error-marks.js';
 import { ClusterError, readField, withoutCode } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import { hasToJson } from '../../base/instances.js';
@@ -282,7 +284,7 @@ function toBase64Url(bytes: Uint8Array): string {
 
 function thrownToOutcome(thrown: unknown, node: string): Outcome {
   const error = ClusterError.from(thrown, 'remote');
-  const text = bytesToText(writeErrorBody(error, { node, exposeStacks: false }));
+  const text = bytesToText(writeErrorBody(error, { node, exposeStacks: false }, findMarksAtServer(error)));
   // An error that the service's contract declares has a `code` in its details.
   return { kind: typeof readField(error.details, 'code') === 'string' ? 'declared' : 'error', text };
 }
@@ -305,7 +307,8 @@ function markReplayed(error: ClusterError): ClusterError {
   const { code, message, node, cause, details = {} } = error;
   if (typeof details !== 'object' || details === null || !isPlainObject(details)) return error;
   const marked = { ...details, idempotency: 'replayed' };
-  return new ClusterError(code, withoutCode(message), { ...(node && { node }), ran: true, cause, details: marked });
+  const context = { ...(node && { node }), ran: true, cause, details: marked };
+  return addMarks(new ClusterError(code, withoutCode(message), context), marksOf(error));
 }
 
 function readLast(source: Observable<unknown>, signal: AbortSignal): Promise<unknown> {

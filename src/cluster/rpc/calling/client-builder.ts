@@ -13,6 +13,7 @@ import { captureCaller, type ClientMethod, planCall, planRead } from './calling-
 import type { ContractMethods } from '../contract.js';
 import { ItemStream } from './item-stream.js';
 import { findSourceError } from '../pump.js';
+import { noteFailedCall } from '../server-errors.js';
 import type {
   CallOptions,
   ClientInterceptor,
@@ -59,9 +60,9 @@ export function callOnce(method: ClientMethod, input: unknown, options: CallOpti
   const optionsError = hasNoOptions
     ? undefined
     : (findCallOptionsError(options) ?? findIdempotencyKeyError(options.idempotencyKey, method));
-  if (optionsError !== undefined) return Promise.reject(optionsError);
+  if (optionsError !== undefined) return Promise.reject(noteFailedCall(method.service, optionsError));
   const plan = planCall(method, hasNoOptions ? options : withKeyHeader(options), method.timeoutMs);
-  if (plan instanceof ClusterError) return Promise.reject(plan);
+  if (plan instanceof ClusterError) return Promise.reject(noteFailedCall(method.service, plan));
   return new UnaryCall(method, input, plan).begin();
 }
 
@@ -84,14 +85,14 @@ export function createStream(
   caller: StreamCaller | undefined,
 ): ItemStream<unknown> {
   const optionsError = options === noCallOptions ? undefined : findStreamOptionsError(options);
-  if (optionsError !== undefined) throw optionsError;
+  if (optionsError !== undefined) throw noteFailedCall(method.service, optionsError);
   const sourceError = method.kind === 'channel' ? findSourceError(`the input of ${method.name}`, input) : undefined;
-  if (sourceError !== undefined) throw sourceError;
+  if (sourceError !== undefined) throw noteFailedCall(method.service, sourceError);
   return new ItemStream<unknown>((receiver, credit) => {
     const plan = planRead(method, options, caller);
     if (plan instanceof ClusterError) {
       if (method.kind === 'channel') releaseSource(input);
-      throw plan;
+      throw noteFailedCall(method.service, plan);
     }
     const call = new StreamCall({ method, input, options, plan, credit, caller }, receiver);
     call.begin();

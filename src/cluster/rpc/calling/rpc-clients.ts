@@ -17,6 +17,7 @@ import { createRawCodec } from '../raw-codec.js';
 import type { ClientOptions, IncompatibleInstance } from '../rpc-manager.js';
 import { read } from '../../../config/read.js';
 import { callRetryField, type ResolvedRpcOptions } from '../rpc-options.js';
+import { noteFailedCall } from '../server-errors.js';
 import type { ServiceClient } from '../service-types.js';
 import { CallQueue } from './call-queue.js';
 import type { ServerEnd } from '../remote-error.js';
@@ -136,12 +137,14 @@ export class RpcClients implements PoolContext {
     const removed = instances.length === 0 ? this.#removedContracts.get(service) : undefined;
     if (removed?.methods[name] !== undefined) return this.findMethod({ ...removed, hash: noHash }, name);
     const methods = new Set(instances.flatMap((instance) => Object.keys(instance.service.methods)));
-    throw instances.length > 0
-      ? new ClusterError('not-found', `${service} has no method ${name}; it has ${[...methods].join(', ')}`)
-      : new ClusterError(
-          'no-responders',
-          `no node serves ${service}; start a node that registers it, and check seeds and key`,
-        );
+    const error =
+      instances.length > 0
+        ? new ClusterError('not-found', `${service} has no method ${name}; it has ${[...methods].join(', ')}`)
+        : new ClusterError(
+            'no-responders',
+            `no node serves ${service}; start a node that registers it, and check seeds and key`,
+          );
+    throw noteFailedCall(service, error);
   }
 
   /**

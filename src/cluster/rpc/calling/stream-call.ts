@@ -1,5 +1,6 @@
 import { after, type MonotonicMs } from '../../../base/clock.js';
 import { emptyBytes } from '../../../base/bytes.js';
+import { marksOf } from '../../../base/error-marks.js';
 import { ClusterError, markAsNotRun } from '../../../base/errors.js';
 import { releaseSource } from '../../../base/release-source.js';
 import type { WheelEntry } from '../../../base/time/timer-wheel.js';
@@ -14,6 +15,7 @@ import { findSizeError } from '../payload-size.js';
 import { captureContextRunner, type EnterContext } from '../emit-in.js';
 import { ignoresCredit, type Pump, type PumpTarget, startPump } from '../pump.js';
 import type { FailedAttempt } from '../remote-error.js';
+import { noteFailedCall } from '../server-errors.js';
 import type { CallOptions } from '../service-types.js';
 import { type AttemptListener, LinkAttempt, type StreamAttempt } from './stream-attempt.js';
 import type { Target } from './target.js';
@@ -352,8 +354,9 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
       attempt: this.#attemptCount,
       hasNoTarget: target === undefined,
     };
-    const isLeftToCaller = this.#params.options[retriedByCaller]?.(error) === true;
-    const delayMs = this.#hasStartedFlowing || isLeftToCaller ? undefined : retry.decide(attemptFailure);
+    const isRetriedElsewhere =
+      this.#params.options[retriedByCaller]?.(error) === true || marksOf(error).retried === true;
+    const delayMs = this.#hasStartedFlowing || isRetriedElsewhere ? undefined : retry.decide(attemptFailure);
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#end(false);
@@ -386,6 +389,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
   #reportFailure(error: ClusterError, needsCallerStack: boolean): void {
     const { method } = this.#params;
     method.shared.counters.failed.add();
+    noteFailedCall(method.service, error, this.#attemptCount > 1);
     this.#receiver.failed(error, needsCallerStack ? () => rejectAtCaller(method, error) : undefined);
   }
 

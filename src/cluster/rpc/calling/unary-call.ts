@@ -1,5 +1,6 @@
 import { emptyBytes } from '../../../base/bytes.js';
 import { after, type MonotonicMs } from '../../../base/clock.js';
+import { marksOf } from '../../../base/error-marks.js';
 import { ClusterError, markAsNotRun } from '../../../base/errors.js';
 import type { PayloadView } from '../../../base/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
@@ -22,6 +23,7 @@ import { LinkCodec } from '../link-values.js';
 import { findSizeError } from '../payload-size.js';
 import { decodeData, releaseData } from '../raw-codec.js';
 import { readError, toFailedAttempt, writeError } from '../remote-error.js';
+import { noteFailedCall } from '../server-errors.js';
 import type { ResponsePort } from '../serving/response-port.js';
 import type { ServedCall } from '../serving/served-call.js';
 import type { Target } from './target.js';
@@ -346,6 +348,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
    */
   #reject(cause: ClusterError, needsCallerStack: boolean): void {
     this.#method.shared.counters.failed.add();
+    noteFailedCall(this.#method.service, cause, this.#pastAttempts !== undefined);
     this.#resolve(needsCallerStack ? rejectAtCaller(this.#method, cause) : Promise.reject(cause));
   }
 
@@ -389,7 +392,7 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     attempt: number,
     hasNoTarget: boolean,
   ): number | undefined {
-    if (this.#plan.options[retriedByCaller]?.(error) === true) return undefined;
+    if (this.#plan.options[retriedByCaller]?.(error) === true || marksOf(error).retried === true) return undefined;
     const { retry, idempotent } = this.#method;
     return retry.decide({ code: error.code, notExecuted, idempotent, attempt, hasNoTarget });
   }

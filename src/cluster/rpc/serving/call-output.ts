@@ -1,6 +1,10 @@
-/** Prepares what a handler has returned for sending: the response of a call, or an item of a stream. */
+/**
+ * Prepares what a handler has returned for sending: the response of a call, or an item of a stream. An error here is
+ * the server's.
+ */
 import type { Clock } from '../../../base/clock.js';
 import { isThenable } from '../../../base/thenable.js';
+import { noteWrongOutput } from '../server-errors.js';
 import type { ServedMethod } from './registration.js';
 import type { ResponsePort } from './response-port.js';
 import { checkValue, checkValueSync } from './schema-check.js';
@@ -10,17 +14,30 @@ import { checkValue, checkValueSync } from './schema-check.js';
  * if the port encodes a large value in slices.
  */
 export function prepareOutput({ output }: ServedMethod, value: unknown, port: ResponsePort, clock: Clock): unknown {
-  const checked = output === undefined ? value : checkValue(output, value, 'output');
-  if (output !== undefined && isThenable(checked)) return encodeWhenChecked(checked, port, clock);
-  return port.encodeAhead?.(checked, clock) ?? checked;
+  try {
+    const checked = output === undefined ? value : checkValue(output, value, 'output');
+    if (output !== undefined && isThenable(checked)) return encodeWhenChecked(checked, port, clock);
+    return port.encodeAhead?.(checked, clock)?.catch(throwWrongOutput) ?? checked;
+  } catch (error) {
+    return throwWrongOutput(error);
+  }
 }
 
 /** Like `prepareOutput`, for a source that cannot wait, such as an Observable. */
 export function prepareOutputSync({ output }: ServedMethod, value: unknown): unknown {
-  return output === undefined ? value : checkValueSync(output, value, 'output');
+  try {
+    return output === undefined ? value : checkValueSync(output, value, 'output');
+  } catch (error) {
+    return throwWrongOutput(error);
+  }
 }
 
-async function encodeWhenChecked(checking: PromiseLike<unknown>, port: ResponsePort, clock: Clock): Promise<unknown> {
-  const checked = await checking;
-  return port.encodeAhead?.(checked, clock) ?? checked;
+function encodeWhenChecked(checking: PromiseLike<unknown>, port: ResponsePort, clock: Clock): Promise<unknown> {
+  return Promise.resolve(checking)
+    .then((checked) => port.encodeAhead?.(checked, clock) ?? checked)
+    .catch(throwWrongOutput);
+}
+
+function throwWrongOutput(error: unknown): never {
+  throw noteWrongOutput(error);
 }

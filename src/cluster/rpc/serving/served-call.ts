@@ -15,6 +15,7 @@ import type { CallHead } from '../call-metadata.js';
 import type { ScopedCall } from '../call-scope.js';
 import { idempotencyHeader, type KeyedCall, refuseKey } from '../idempotency-key.js';
 import { isNotExecuted } from '../not-executed.js';
+import { noteWrongOutput } from '../server-errors.js';
 import type { CallContext, ServerInterceptor } from '../service-types.js';
 import { prepareOutput } from './call-output.js';
 import { LastItem } from './last-item.js';
@@ -374,7 +375,11 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
   #respond(value: unknown): void {
     this.#onHandled();
     if (this.#hasEnded) return;
-    this.#port.answer(value);
+    try {
+      this.#port.answer(value);
+    } catch (error) {
+      return this.fail(noteWrongOutput(error));
+    }
     this.#end(undefined);
   }
 
@@ -395,6 +400,7 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
     if (this.#hasEnded) return;
     method.failed.add();
     const error = ClusterError.from(thrown, this.#isEntered ? 'remote' : 'invalid-value');
+    if (method.kind !== 'one-way') this.#shared.serverErrors.report(method, error);
     this.#port.fail(error, this.#mayHaveRun(thrown, error));
     // Abort the signal if a source is still being read, so that it can stop.
     this.#end(this.stream?.hasSource === true ? error : undefined);

@@ -4,6 +4,7 @@ import { noQuotas } from '../../access/machine/quotas.js';
 import { isSystemService } from '../../access/system-names.js';
 import { CreditedQueue } from '../credited-queue.js';
 import { isPushing, type Pump, type PumpTarget, startPump } from '../pump.js';
+import { noteWrongOutput } from '../server-errors.js';
 import { prepareOutput, prepareOutputSync } from './call-output.js';
 import type { ServedMethod } from './registration.js';
 import type { ResponsePort } from './response-port.js';
@@ -135,7 +136,11 @@ export class ServedStream implements PumpTarget {
 
   item(value: unknown): void {
     this.itemCount += 1;
-    if (!this.#call.hasEnded) this.#port.item(value);
+    try {
+      if (!this.#call.hasEnded) this.#port.item(value);
+    } catch (error) {
+      throw noteWrongOutput(error);
+    }
   }
 
   complete(): void {

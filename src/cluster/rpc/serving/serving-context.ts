@@ -4,6 +4,7 @@ import type { TimerWheel } from '../../../base/time/timer-wheel.js';
 import type { Usage } from '../../access/usage.js';
 import type { CallScope } from '../call-scope.js';
 import type { ResponseStore } from '../idempotency-key.js';
+import type { ServerErrorLog } from '../server-errors.js';
 import type { ServerInterceptor } from '../service-types.js';
 import type { TurnClock } from '../turn-clock.js';
 import type { ServedMethod } from './registration.js';
@@ -34,4 +35,5 @@ export interface ServingContext {
   oneWayFailed(method: ServedMethod, error: unknown): void;
   /** Reports any other error that a handler threw, also after its call had ended. */
   onHandlerError(method: ServedMethod, error: unknown): void;
+  readonly serverErrors: ServerErrorLog;
 }

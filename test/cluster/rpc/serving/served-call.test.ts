@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { Observable } from 'rxjs';
 import { CallScope } from '../../../../src/cluster/rpc/call-scope.js';
 import { call, defineService } from '../../../../src/cluster/rpc/contract.js';
+import { ServerErrorLog } from '../../../../src/cluster/rpc/server-errors.js';
+import { silentLogger } from '../../../../src/base/logger.js';
 import { LiveList } from '../../../../src/base/collections/live-list.js';
 import type { ServedMethod } from '../../../../src/cluster/rpc/serving/registration.js';
 import type { ResponsePort } from '../../../../src/cluster/rpc/serving/response-port.js';
@@ -136,6 +138,7 @@ function newHouse(inputWindow: number): ConstructorParameters<typeof ServedCall>
     onCallEnded: () => undefined,
     oneWayFailed: () => undefined,
     onHandlerError: () => undefined,
+    serverErrors: new ServerErrorLog(clock, silentLogger),
     countLate: () => undefined,
   };
 }
