@@ -51,6 +51,7 @@ export const healthChecks = [
   'rule',
   'secrets',
   'token',
+  'version',
   'voters',
 ] as const;
 

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type LogFields, silentLogger } from '../../src/base/logger.js';
 import { bytesToText } from '../../src/base/text.js';
+import { call, defineService } from '../../src/cluster/rpc/contract.js';
 import { SimBrokers } from '../../src/testing/scenarios/broker/sim-brokers.js';
 import { invokeOnNode } from '../../src/host/operations-service/operations-contract.js';
 import { healthOf, type HealthCheck, healthChecks } from '../../src/host/node-health.js';
@@ -330,6 +331,17 @@ const faults: Record<HealthCheck, (see: See) => Promise<SimCluster>> = {
     setTime(plant, used.expiresMs - 7 * dayMs);
     await see(plant, new RegExp(`token ${used.id} of anna.*expires at`), 'notice');
     await plant.settle(tokens.revoke(caller, used.id));
+    return plant;
+  },
+  version: async (see) => {
+    const plant = await startOne();
+    const { rpc } = plant.node('a');
+    const older = defineService('shop', { version: '1.0.0', methods: { buy: call() } });
+    const newer = defineService('shop', { version: '1.1.0', methods: { buy: call() } });
+    rpc.register(older, { buy: () => undefined });
+    await plant.settle(rpc.client(newer).buy());
+    await see(plant, /shop 1\.1\.0 to version 1\.0\.0/, 'notice');
+    rpc.register(newer, { buy: () => undefined }, { id: 'newer' });
     return plant;
   },
   voters: async (see) => {

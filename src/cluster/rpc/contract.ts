@@ -181,7 +181,7 @@ const methodOptionNames: ReadonlySet<string> = new Set<keyof AnyMethod['options'
 
 /** The parts of a contract. */
 export interface ContractParts<Methods extends ContractMethods> {
-  /** Semantic version, such as `1.0.0`. Callers can use instances of the same major version. */
+  /** Semantic version, such as `1.0.0`. Callers can use instances of the same major version, and prefer those with at least their own. */
   readonly version: string;
   /** The methods by name. `call()`, `stream()`, `channel()` or `oneWay()` makes each of them. */
   readonly methods: Methods;

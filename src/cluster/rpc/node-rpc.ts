@@ -25,6 +25,7 @@ import { findForwarder } from './calling/forward-call.js';
 import { LinkRoutes } from './calling/link-routes.js';
 import { RpcClients } from './calling/rpc-clients.js';
 import { callAll, invoke, invokeStream } from './calling/untyped-calls.js';
+import type { VersionFallback } from './calling/version-fallbacks.js';
 import { waitForInstances } from './calling/wait-for-instances.js';
 import {
   type ContractMethods,
@@ -39,6 +40,7 @@ import type { ResponseStore } from './idempotency-key.js';
 import { InstanceDirectory } from './instance-directory.js';
 import { toRowKey } from './instance-row.js';
 import { LinkCodecs } from './link-values.js';
+import { satisfiesVersion } from './machine/versions.js';
 import type {
   ClientOptions,
   IncompatibleInstance,
@@ -268,6 +270,11 @@ export class NodeRpc implements RpcManager, Startable {
     return { id: registration.id, stop: () => this.#unregister(registration) };
   }
 
+  /** The versions that this node's calls currently go to for lack of a suitable one. */
+  listVersionFallbacks(): readonly VersionFallback[] {
+    return this.#clients.versionFallbacks.list();
+  }
+
   /** The contracts that this node serves, with their schemas. */
   contracts(): readonly ServiceContract[] {
     return [...new Set(this.#registrations.values())];
@@ -305,7 +312,7 @@ export class NodeRpc implements RpcManager, Startable {
     if (cached?.changeCount === changeCount) return cached.instances.slice();
     if (service !== undefined) checkService(service);
     if (typeof service !== 'object') return this.#directory.instances(service);
-    const instances = this.#directory.instances(service.name).filter((instance) => isUsable(service, instance));
+    const instances = this.#directory.instances(service.name).filter((instance) => this.#isUsable(service, instance));
     this.#usableInstancesCache.set(service, { changeCount, instances });
     return instances.slice();
   }
@@ -317,7 +324,7 @@ export class NodeRpc implements RpcManager, Startable {
       for (const instance of this.instances(service)) subscriber.next({ kind: 'added', instance });
       const unlisten = this.#directory.listen((event) => {
         if (event.instance.service.name !== name) return;
-        if (typeof service === 'string' || isUsable(service, event.instance)) subscriber.next(event);
+        if (typeof service === 'string' || this.#isUsable(service, event.instance)) subscriber.next(event);
       });
       const unlistenStop = this.#clients.changed.add(() => {
         if (this.#clients.stopReason !== undefined) subscriber.complete();
@@ -439,6 +446,13 @@ export class NodeRpc implements RpcManager, Startable {
     this.#server.beginDrain();
   }
 
+  /** Says whether a client of the contract can call at least some methods of an instance. */
+  #isUsable({ description }: ServiceContract, { service }: ServiceInstance): boolean {
+    const isStrict = this.#clients.findVersionPolicy(description) === 'refuse';
+    if (isStrict && !satisfiesVersion(service.version, description.version)) return false;
+    return findMismatch(description, service)?.affectsAllMethods !== true;
+  }
+
   #unregister(registration: Registration): void {
     if (!this.#registrations.delete(registration)) return;
     this.#directory.remove(registration);
@@ -470,9 +484,4 @@ function withContexts(
     serverInterceptors: [serverInterceptor, ...serverInterceptors],
     clientInterceptors: clientInterceptors.length === 0 ? [] : [addMetaInterceptor, ...clientInterceptors],
   };
-}
-
-/** Says whether a client of the contract can call at least some methods of an instance. */
-function isUsable({ description }: ServiceContract, instance: ServiceInstance): boolean {
-  return findMismatch(description, instance.service)?.affectsAllMethods !== true;
 }

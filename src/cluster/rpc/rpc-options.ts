@@ -77,6 +77,11 @@ export const rpcFields = fields(
       ],
       { defaultValue: 'local-first' },
     ),
+    /**
+     * Fails a call with `incompatible` if no instance has at least the version of the caller's contract. Otherwise such
+     * a call goes to an older instance, which may drop its new fields, and the node logs a warning.
+     */
+    strictVersions: boolean({ defaultValue: false }),
     /** Sends the stack traces of handlers to callers, RSocket clients included. @defaultValue `exposeStacks` of the node */
     exposeStacks: boolean(),
     /** Refuses inputs, responses and items that cannot be sent to other nodes, even in a call inside this node. `checkValues` of the node enables it. @defaultValue false */

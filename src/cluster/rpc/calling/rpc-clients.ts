@@ -26,7 +26,8 @@ import type { CallingContext, ClientMethod } from './calling-context.js';
 import { buildClient } from './client-builder.js';
 import { LocalCheck } from './local-check.js';
 import type { Target } from './target.js';
-import { type PoolContext, TargetPool } from './target-pool.js';
+import { type PoolContext, type PoolParts, TargetPool } from './target-pool.js';
+import { VersionFallbacks } from './version-fallbacks.js';
 
 export interface RpcClientsDeps {
   readonly links: Links;
@@ -58,6 +59,7 @@ export class RpcClients implements PoolContext {
   readonly changed: Listeners<undefined> = new Listeners<undefined>();
   /** Notified of each instance that a client of this node cannot fully use. */
   readonly incompatible: Listeners<IncompatibleInstance> = new Listeners<IncompatibleInstance>();
+  readonly versionFallbacks: VersionFallbacks;
   readonly #deps: RpcClientsDeps;
   readonly #options: ResolvedRpcOptions;
   /** The contracts of this node's clients, by service and hash. New instances are compared with them. */
@@ -80,6 +82,7 @@ export class RpcClients implements PoolContext {
     this.#options = options;
     this.selfName = deps.links.self.name;
     this.shared = deps.shared;
+    this.versionFallbacks = new VersionFallbacks(deps.logger);
     deps.directory.listen((event) => this.#instanceChanged(event));
   }
 
@@ -153,7 +156,7 @@ export class RpcClients implements PoolContext {
    */
   findMethod(expected: ServiceDescription, name: string): ClientMethod {
     const { kind, raw } = expected.methods[name] ?? { kind: '', raw: false };
-    const key = `${expected.name}/${name}/${expected.version}/${kind}/${raw}`;
+    const key = `${expected.name}/${name}/${expected.version}/${kind}/${raw}/${expected.hash === noHash}`;
     const cached = this.#methodsByName.get(key);
     if (cached !== undefined) return cached;
     const method = this.#createMethod(expected, name, { retry: this.#createRetry(expected.name, {}) });
@@ -165,7 +168,17 @@ export class RpcClients implements PoolContext {
   createPool(expected: ServiceDescription, method: string | undefined): TargetPool {
     const { breaker, inFlightMax } = this.#options;
     const balancer = new Balancer(this.#deps.random);
-    return new TargetPool(this, { expected, method, limits: { breaker, inFlightMax }, balancer });
+    const otherVersions = this.findVersionPolicy(expected);
+    return new TargetPool(this, { expected, method, otherVersions, limits: { breaker, inFlightMax }, balancer });
+  }
+
+  /**
+   * Says how calls with this contract treat instances that do not satisfy its version. A call by name has no version of
+   * its own, and built-in services negotiate with earlier releases themselves.
+   */
+  findVersionPolicy({ name, hash }: ServiceDescription): PoolParts['otherVersions'] {
+    if (hash === noHash || isSystemService(name)) return 'use';
+    return this.#options.strictVersions ? 'refuse' : 'avoid';
   }
 
   #methodsOf(contract: ServiceContract, options: ClientOptions): ReadonlyMap<string, ClientMethod> {
@@ -195,6 +208,7 @@ export class RpcClients implements PoolContext {
     } else if (this.#options.waitsForInstance && !isSystemService(name)) {
       this.#removedContracts.set(name, instance.service);
     }
+    this.versionFallbacks.update(name, () => this.instances(name), kind === 'added' ? instance : undefined);
     this.update();
   }
 

@@ -4,11 +4,13 @@ import { isSystemService } from '../../access/system-names.js';
 import { isEdgeInstance } from '../edge-instance.js';
 import { idempotencyCapability } from '../idempotency-key.js';
 import type { Balancer } from '../machine/balance.js';
+import { satisfiesVersion } from '../machine/versions.js';
 import type { ServiceDescription, ServiceInstance } from '../api.js';
 import { findIncompatibility, findMismatch } from '../contract.js';
 import type { ServerEnd } from '../remote-error.js';
 import type { CallOptions, Select } from '../service-types.js';
 import { Target, type TargetLimits } from './target.js';
+import type { VersionFallbacks } from './version-fallbacks.js';
 
 /** A pool's view of the cluster. */
 export interface PoolContext {
@@ -19,6 +21,7 @@ export interface PoolContext {
   readonly isLeaving?: boolean;
   /** Incremented whenever an instance, a link or the status of a member changes. */
   readonly revision: number;
+  readonly versionFallbacks: Pick<VersionFallbacks, 'add'>;
   /** For a client of a single RSocket server: returns the server's reason for closing the connection. */
   findServerEnd?(): ServerEnd | undefined;
   /** Updates the link and the status of a target at another node. */
@@ -32,6 +35,8 @@ export interface PoolParts {
   readonly expected: ServiceDescription;
   /** The method that is called. `undefined` for a pool that is only used to count reachable instances. */
   readonly method: string | undefined;
+  /** What to do about instances of the caller's major version that do not satisfy its version. */
+  readonly otherVersions: 'use' | 'avoid' | 'refuse';
   readonly limits: TargetLimits;
   readonly balancer: Balancer;
 }
@@ -52,12 +57,13 @@ export class TargetPool {
   readonly #targets = new Map<ServiceInstance, Target>();
   #reachable: readonly Target[] = [];
   /**
-   * The reachable targets that a call without a filter may use. Instances in other clusters, and those of this node
-   * while it stops, are included only if there are no others.
+   * The reachable targets that a call without a filter may use. See `#prefer`.
    */
   #preferred: readonly Target[] = [];
   /** Cached candidates for calls that filter only by node, as most calls of built-in services do. */
   readonly #candidatesByNode = new Map<string, readonly Target[]>();
+  /** The reachable targets that do not satisfy the caller's version, and are therefore avoided. Mostly `undefined`. */
+  #outdated: ReadonlySet<Target> | undefined;
   /** The context's `revision` for which the lists were built. -1 until they are first built. */
   #revision = -1;
 
@@ -99,8 +105,14 @@ export class TargetPool {
         );
       }
     }
-    if (typeof strategy === 'function') return this.#chooseBy(strategy, candidates);
-    return this.#parts.balancer.choose(strategy, candidates, options.key) ?? this.explainNoTarget(options);
+    const chosen =
+      typeof strategy === 'function'
+        ? this.#chooseBy(strategy, candidates)
+        : (this.#parts.balancer.choose(strategy, candidates, options.key) ?? this.explainNoTarget(options));
+    if (this.#outdated !== undefined && chosen instanceof Target && this.#outdated.has(chosen)) {
+      this.#context.versionFallbacks.add(this.#parts.expected, chosen.instance);
+    }
+    return chosen;
   }
 
   /** Returns why no instance can be called with these options. */
@@ -169,24 +181,35 @@ export class TargetPool {
     }
     for (const target of this.#targets.values()) if (!target.isLocal) this.#context.refresh(target);
     this.#reachable = [...this.#targets.values()].filter((target) => target.reachable);
+    const outdated = this.#reachable.filter(({ instance }) => this.#isOutdated(instance.service));
+    this.#outdated = outdated.length === 0 ? undefined : new Set(outdated);
     this.#preferred = this.#prefer(this.#reachable);
     this.#candidatesByNode.clear();
   }
 
   /**
-   * Prefers instances in this cluster to those in connected clusters (edges). A stopping node also avoids its own
-   * instances of the program's services, if there are others.
+   * Narrows the targets in three steps, each of which is skipped if it would leave none: to those that satisfy the
+   * caller's version, to those in this cluster rather than in connected ones (edges), and for the program's services on
+   * a stopping node, to those on other nodes.
    */
   #prefer(targets: readonly Target[]): readonly Target[] {
-    const inOwnCluster = preferOwnCluster(targets);
+    const upToDate = targets.filter((target) => this.#outdated?.has(target) !== true);
+    const inOwnCluster = preferOwnCluster(upToDate.length > 0 ? upToDate : targets);
     if (this.#context.isLeaving !== true || isSystemService(this.#parts.expected.name)) return inOwnCluster;
     const others = inOwnCluster.filter(({ isLocal }) => !isLocal);
     return others.length > 0 ? others : inOwnCluster;
   }
 
+  #isOutdated({ version }: ServiceDescription): boolean {
+    return this.#parts.otherVersions !== 'use' && !satisfiesVersion(version, this.#parts.expected.version);
+  }
+
   /** Returns why an instance cannot be called. */
   #findIncompatibleReason({ service }: ServiceInstance): string | undefined {
-    const { expected, method } = this.#parts;
+    const { expected, method, otherVersions } = this.#parts;
+    if (otherVersions === 'refuse' && this.#isOutdated(service)) {
+      return `version ${service.version} is served, ${expected.version} is expected`;
+    }
     if (method !== undefined) return findIncompatibility(expected, service, method);
     const mismatch = findMismatch(expected, service);
     return mismatch?.affectsAllMethods === true ? mismatch.why : undefined;

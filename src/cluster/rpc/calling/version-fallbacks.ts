@@ -1,0 +1,49 @@
+import type { Logger } from '../../../base/logger.js';
+import type { ServiceDescription, ServiceInstance } from '../api.js';
+import { satisfiesVersion } from '../machine/versions.js';
+
+/** Calls of this node have gone to a version of a service that may lack some of their fields. */
+export interface VersionFallback {
+  readonly service: string;
+  /** The version of the caller's contract. */
+  readonly expected: string;
+  /** The version of the instance. */
+  readonly served: string;
+}
+
+/**
+ * The current version fallbacks of a node, for its log and its health check. One lasts from its first call until a
+ * suitable instance appears or the last instance of the served version has gone.
+ */
+export class VersionFallbacks {
+  readonly #logger: Logger;
+  readonly #current = new Map<string, VersionFallback>();
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  list(): readonly VersionFallback[] {
+    return [...this.#current.values()];
+  }
+
+  /** Records that a call with the contract `expected` goes to an instance that does not satisfy its version. */
+  add(expected: ServiceDescription, instance: ServiceInstance): void {
+    const fallback = { service: expected.name, expected: expected.version, served: instance.service.version };
+    const key = `${fallback.service} ${fallback.expected} ${fallback.served}`;
+    if (this.#current.has(key)) return;
+    this.#current.set(key, fallback);
+    const text = 'calls go to a version of a service that may drop their new fields: deploy its servers first';
+    this.#logger.warn(text, { ...fallback, node: instance.node });
+  }
+
+  /** Ends the fallbacks that a change of one service's instances has resolved. `added` is the new instance, if any. */
+  update(service: string, listInstances: () => readonly ServiceInstance[], added: ServiceInstance | undefined): void {
+    for (const [key, fallback] of this.#current) {
+      if (fallback.service !== service) continue;
+      const isSatisfied = added !== undefined && satisfiesVersion(added.service.version, fallback.expected);
+      const isServed = listInstances().some((instance) => instance.service.version === fallback.served);
+      if (isSatisfied || !isServed) this.#current.delete(key);
+    }
+  }
+}

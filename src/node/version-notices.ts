@@ -1,0 +1,12 @@
+import type { VersionFallback } from '../cluster/rpc/calling/version-fallbacks.js';
+import type { HealthFinding } from '../host/node-health.js';
+
+/** Converts a version fallback of this node's calls to a notice of the health check `version`. */
+export function fallbackToNotice({ service, expected, served }: VersionFallback): HealthFinding {
+  return {
+    kind: 'notice',
+    subject: `calls of ${service} ${expected} to version ${served}`,
+    message: `no instance of version ${expected} was available, and version ${served} may drop new fields`,
+    remedy: `deploy ${service} ${expected}, or set rpc.strictVersions to fail such calls`,
+  };
+}
