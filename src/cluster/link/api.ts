@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/ids.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { PayloadView } from '../../base/payload-view.js';
+import type { SocketReads } from './socket-reads.js';
 
 /**
  * Makes a callback type bivariant. The compiler checks a plain callback in one direction only, and would then reject a
@@ -117,6 +118,8 @@ export interface Link<View = PayloadView> {
    * rejects it.
    */
   readonly payloadMaxBytes: number;
+  /** @internal Absent if the link has no socket. */
+  readonly reads?: SocketReads;
   /**
    * Opens a stream. Returns `'down'` or `'full'` (the limit of streams) when nothing was sent; then the peer has
    * certainly not run it. The caller MUST NOT change payload bytes after this call, nor after `next`: long payloads are

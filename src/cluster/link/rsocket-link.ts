@@ -15,6 +15,7 @@ import { emptyBytes } from '../../base/bytes.js';
 import type { UnauthenticatedConnection } from '../../io/transport/unauthenticated-limit.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { findWriteTimeSlice } from '../../io/transport/write-time-slice.js';
+import { SocketReads } from './socket-reads.js';
 
 /**
  * Drives one RSocket engine (the protocol's state machine) on one connection: feeds it received bytes, flushes its
@@ -64,7 +65,7 @@ export class RsocketLink implements Link, RsocketEffects {
   /** The reason passed to `close`, to be reported when the engine has ended. */
   #closeReason: LinkEndReason | undefined;
   #end: EngineEnd | undefined;
-  #receivedBytes = 0;
+  readonly reads: SocketReads;
   #hasReceived = false;
   /** True while the login in SETUP is being checked. */
   #awaitsLogin = false;
@@ -90,6 +91,7 @@ export class RsocketLink implements Link, RsocketEffects {
     if (!deps.isDialer) this.#intake = new FrameIntake(deps.scheduler, { connection: deps.connection, receive });
     this.#peer = unknownPeer;
     this.#lastReceivedAt = deps.clock.now();
+    this.reads = new SocketReads(this.#lastReceivedAt);
     this.#lifetimeMs = deps.options.lifetimeMs;
     const { connection: target, pool, isDialer: isClient } = deps;
     this.engine = deps.createEngine(
@@ -149,7 +151,7 @@ export class RsocketLink implements Link, RsocketEffects {
 
   /** Total bytes received on this connection. */
   get receivedBytes(): number {
-    return this.#receivedBytes;
+    return this.reads.bytes;
   }
 
   /** Time since data last arrived. */
@@ -285,9 +287,9 @@ export class RsocketLink implements Link, RsocketEffects {
     const now = this.#clock.now();
     this.#lastReceivedAt = now;
     this.#hasReceived = true;
-    this.#receivedBytes += bytes.length;
+    this.reads.add(now, bytes.length);
     this.unauthenticatedEntry?.addReceivedBytes(bytes.length);
-    const excessBytes = this.#state === 'hello' ? this.#receivedBytes - this.#options.helloBytesMax : 0;
+    const excessBytes = this.#state === 'hello' ? this.reads.bytes - this.#options.helloBytesMax : 0;
     if (excessBytes <= 0) {
       this.#receive(now, bytes);
       return;

@@ -1,5 +1,8 @@
+import { after, type Clock } from '../../../base/clock.js';
+import { endTurnWith } from '../../../base/time/slices.js';
 import { isSystemService } from '../../access/system-names.js';
 import { ClientScheduler } from '../../link/client-scheduler.js';
+import type { SocketReads } from '../../link/socket-reads.js';
 import type { TurnClock } from '../turn-clock.js';
 import type { ServedCall } from './served-call.js';
 import type { ServingContext } from './serving-context.js';
@@ -14,19 +17,38 @@ const busyMsMax = 100;
  * arrive faster than they leave the queue.
  */
 const callCost = 0;
+/** A link that never becomes quiet holds its calls for at most this long, and this fraction of the first one's timeout. */
+const holdMsMax = 100;
+const holdFractionMax = 0.1;
+/**
+ * A backlog of this size may have filled the TCP receive window. Its rest is then still at the sender, and arrives one
+ * round trip after the read. `roundTripMs` allows for that in a local network.
+ */
+const receiveWindowBytesMin = 48 * 1024;
+const roundTripMs = 5;
 
 /**
- * Runs the program's handlers in time slices once calls arrive faster than they complete. One socket read can bring
- * seconds of handler work, which would block gossip, Raft and leases. The methods are served round-robin. Queued calls
- * count towards the node's limit on concurrently served calls (`servedMax`).
+ * Decides when the program's handlers start for the calls of other nodes. Most start immediately. The others wait, and
+ * meanwhile count towards the node's limit on concurrently served calls (`servedMax`):
+ *
+ * - Request-response calls that arrive faster than they complete run in time slices, round-robin among the methods. One
+ *   socket read can bring seconds of handler work, which would block gossip, Raft and leases.
+ * - A call that may have expired in the socket while the event loop was blocked is *held* until the rest of its link's
+ *   bytes are read. If its caller has given up, these include the CANCEL frame, so no clocks need to be compared.
+ *
+ * Calls of built-in services never wait: they carry replication, and rely on the order of a link.
  */
 export class HandlerQueue {
+  readonly #clock: Clock;
   readonly #cachedClock: TurnClock;
   readonly #scheduler: ClientScheduler;
+  /** The held calls of each link. Later calls of the link join them, because they may be part of the same backlog. */
+  readonly #held = new Map<SocketReads, ServedCall[]>();
   #size = 0;
 
-  constructor({ clock, cachedClock: turn }: ServingContext) {
-    this.#cachedClock = turn;
+  constructor({ clock, cachedClock }: ServingContext) {
+    this.#clock = clock;
+    this.#cachedClock = cachedClock;
     this.#scheduler = new ClientScheduler(clock);
   }
 
@@ -34,19 +56,49 @@ export class HandlerQueue {
     return this.#size;
   }
 
-  /**
-   * Starts a request-response call, now or later. Built-in services are never queued: they carry replication, and rely
-   * on the order of a link.
-   */
-  start(call: ServedCall, input: unknown): void {
-    // Start immediately unless the node has been busy for too long, or the call would overtake queued ones.
-    if ((this.#size === 0 && this.#cachedClock.runMs < busyMsMax) || isSystemService(call.service)) {
-      return call.start(input);
-    }
+  /** Starts a request-response or streaming call, now or later. `reads` are those of its link. */
+  start(call: ServedCall, input: unknown, reads: SocketReads | undefined): void {
+    const mustHold =
+      reads !== undefined && ((this.#size > 0 && this.#held.has(reads)) || this.#mayHaveExpired(call, reads));
+    // A call must not overtake queued ones.
+    const mustQueue = (this.#size > 0 || this.#cachedClock.runMs >= busyMsMax) && call.stream === undefined;
+    if (!(mustHold || mustQueue) || isSystemService(call.service)) return call.start(input);
     // The call stores its input until `startQueued` runs the handler.
     call.enqueue(input);
     this.#size += 1;
-    this.#schedule(call);
+    if (mustHold) this.#hold(call, reads);
+    else this.#schedule(call);
+  }
+
+  #mayHaveExpired(call: ServedCall, { previousAt }: SocketReads): boolean {
+    const now = call.needsExactTime ? this.#clock.now() : this.#cachedClock.last;
+    return now - previousAt >= call.timeoutMs && call.timeoutMs > 0;
+  }
+
+  #hold(call: ServedCall, reads: SocketReads): void {
+    const earlier = this.#held.get(reads);
+    if (earlier !== undefined) return void earlier.push(call);
+    const held = [call];
+    this.#held.set(reads, held);
+    const untilMs = this.#clock.now() + Math.min(holdMsMax, call.timeoutMs * holdFractionMax);
+    this.#whenQuiet(reads, reads.previousBytes, untilMs, () => {
+      this.#held.delete(reads);
+      for (const one of held) this.#schedule(one);
+    });
+  }
+
+  /** Calls `release` once a link has read all of the backlog that began at `startBytes`, or soon after `untilMs`. */
+  #whenQuiet(reads: SocketReads, startBytes: number, untilMs: number, release: () => void): void {
+    const clock = this.#clock;
+    const { bytes } = reads;
+    const check = (): void => {
+      if (reads.bytes === bytes || clock.now() >= untilMs) release();
+      else this.#whenQuiet(reads, startBytes, untilMs, release);
+    };
+    // Wait for the end of the next turn, because sockets are read only between the ends of two turns.
+    const checkNextTurn = (): void => endTurnWith(clock, () => endTurnWith(clock, check));
+    if (bytes - startBytes < receiveWindowBytesMin) checkNextTurn();
+    else clock.setTimer(after(clock.now(), roundTripMs), checkNextTurn);
   }
 
   #schedule(call: ServedCall): void {

@@ -295,8 +295,9 @@ export class RpcServer {
     const port = new StreamPort(stream, codec, this.#deps.origin);
     const call = new ServedCall(this.#deps.shared, method, request, port);
     port.call = call;
-    if (method.kind === 'call') this.#handlerQueue.start(call, input);
-    else call.start(input);
+    // A one-way call never waits, because its caller would not learn if it were refused later.
+    if (method.kind === 'one-way') call.start(input);
+    else this.#handlerQueue.start(call, input, stream.link.reads);
     return port;
   }
 

@@ -166,6 +166,20 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
     return this.#port.link?.peer.account ?? headers?.[userHeader] ?? headers?.[viaHeader]?.split(' ').at(-1);
   }
 
+  /** The time that the caller had left when it sent the request. 0 if the call has no deadline. */
+  get timeoutMs(): number {
+    return this.#head.remainingMs;
+  }
+
+  /**
+   * True if the real clock must be read to tell whether the call has expired before its start. The cached time misses a
+   * handler that has just blocked the event loop.
+   */
+  get needsExactTime(): boolean {
+    const { remainingMs } = this.#head;
+    return remainingMs < exactTimeoutMsMax && remainingMs > 0 && !isSystemService(this.service);
+  }
+
   /** True for a stream or channel that has no deadline and whose method is not marked as finite. */
   get isOpenEnded(): boolean {
     return this.#method.isOpenEnded && this.deadlineAt === Number.POSITIVE_INFINITY;
@@ -188,10 +202,17 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
 
   /** Runs the handler, unless the call is refused. `input` is the input of the call, or the first item of a channel. */
   start(input: unknown): void {
+    if (this.#port.link === undefined) return this.#startLocal(input);
     // Run a remote call in an empty async context. A connection retains the context of the request that opened it, and
     // `enterWith` in a handler must not affect the next call.
-    if (this.#port.link === undefined) this.#run(input);
-    else createEmptyContext().runInAsyncScope(ServedCall.#runCall, undefined, this, input);
+    createEmptyContext().runInAsyncScope(ServedCall.#runCall, undefined, this, input);
+  }
+
+  /** A local call starts in a microtask, and may expire behind a handler that blocks. A one-way call would be lost. */
+  #startLocal(input: unknown): void {
+    const hasExpired = this.needsExactTime && this.#method.kind === 'call' && this.remainingMs() === 0;
+    if (hasExpired && this.#staleMs() === 0) this.onDeadline();
+    else this.#run(input);
   }
 
   /** Queues the call until `startQueued`. Meanwhile it counts as active, and can end like any other. */
@@ -208,7 +229,7 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
    */
   startQueued(): void {
     if (this.#hasEnded) return;
-    if (this.remainingMs() < this.#head.remainingMs * remainingFractionMin) {
+    if (this.remainingMs() < this.timeoutMs * remainingFractionMin) {
       return this.refuse(new ClusterError('overloaded', `${this.#name} has waited too long for CPU time`));
     }
     this.#shared.activeCalls.delete(this);
@@ -429,13 +450,16 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
   }
 
   onDeadline(): void {
-    const { deadlines, cachedClock } = this.#shared;
-    const staleMs = cachedClock.staleMs(this.deadlineAt - this.#head.remainingMs);
+    const staleMs = this.#staleMs();
     if (staleMs === 0) return this.refuse(new ClusterError('deadline-exceeded', `${this.#name} ran out of time`));
-    // The deadline was computed from a cached time, which was `staleMs` too early. Extend it, so that the call gets its
-    // full timeout.
+    // Extend the deadline, so that the call gets its full timeout.
     this.deadlineAt = after(this.deadlineAt, staleMs);
-    deadlines.set(this, this.deadlineAt);
+    this.#shared.deadlines.set(this, this.deadlineAt);
+  }
+
+  /** By how much the deadline may be too early, because it was computed from a cached time. */
+  #staleMs(): number {
+    return this.#shared.cachedClock.staleMs(this.deadlineAt - this.timeoutMs);
   }
 
   /**
@@ -506,6 +530,12 @@ function isPending(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return false;
   return value instanceof Promise || isThenable(value) || isObservable(value);
 }
+
+/**
+ * Calls with a shorter timeout than this default one pay for a reading of the real clock. A node that blocks for longer
+ * is declared dead by its peers anyway.
+ */
+const exactTimeoutMsMax = 10_000;
 
 /** Minimum fraction of its timeout that a queued call must have left to be started. */
 const remainingFractionMin = 0.1;

@@ -30,6 +30,8 @@ export class ServedStream implements PumpTarget {
   itemCount = 0;
   /** The caller's items. Set only for a channel, when it starts. */
   #input: CreditedQueue<unknown> | undefined;
+  /** True once the input has ended, which can happen while the call waits for its start. */
+  #hasInputEnded = false;
   /** Set once the handler has returned its source. */
   #pump: Pump | undefined;
   /** True if the source pushes its items, as an Observable or a `fromCredit` producer does. */
@@ -62,6 +64,7 @@ export class ServedStream implements PumpTarget {
     });
     this.#input = input;
     if (first !== undefined) this.receive(first);
+    if (this.#hasInputEnded) input.end();
     // The item that came with the request takes a place in the queue.
     this.#port.request(first === undefined ? inputWindow : inputWindow - 1);
     return input;
@@ -91,6 +94,7 @@ export class ServedStream implements PumpTarget {
    * where the error would be an unhandled rejection.
    */
   endInput(reason?: ClusterError): void {
+    this.#hasInputEnded = true;
     if (reason === undefined || this.#hasPushSource) this.#input?.end();
     else this.#input?.fail(reason);
   }
