@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type } from 'arktype';
+import { lastValueFrom, of } from 'rxjs';
 import * as v from 'valibot';
 import * as z from 'zod';
 import { call, defineService, stream } from '../../../../src/cluster/rpc/contract.js';
@@ -112,6 +113,47 @@ describe('schemas', () => {
     assert.ok(error instanceof ClusterError && error.code === 'invalid-value');
     const first = client.list('item')[Symbol.asyncIterator]().next();
     assert.equal((await simulator.settle(first, 1000)).value, 'item');
+    await cluster.stop();
+  });
+
+  it('accept and reject the same class instances as input and as output, locally and remotely', async () => {
+    class Decimal {
+      toJSON(): string {
+        return '3.50';
+      }
+    }
+    const row = z.object({ price: z.string(), count: z.number() });
+    const shop = defineService('shop', {
+      version: '1.0.0',
+      methods: {
+        put: call<unknown, unknown>({ input: row }),
+        putLater: call<unknown, unknown>({ input: row.refine(() => Promise.resolve(true)) }),
+        get: call<unknown, unknown>({ output: row }),
+        list: stream<unknown, unknown>({ output: row }),
+        keep: call<unknown, unknown>({ input: z.instanceof(Decimal) }),
+      },
+    });
+    const simulator = new Simulator({ seed: 8 });
+    const cluster = new MemoryRpc(simulator, simulator.random);
+    const [server, other] = [(await cluster.add('server')).rpc, (await cluster.add('other')).rpc];
+    const price = new Decimal();
+    const echo = (value: unknown): unknown => value;
+    const toRow = (count: unknown): unknown => ({ price, count });
+    server.register(shop, { put: echo, putLater: echo, keep: echo, get: toRow, list: (count) => of(toRow(count)) });
+    await simulator.runAsync(100);
+    const toPaths = (error: ClusterError): string[] => (error.details as SchemaIssue[]).map(({ path }) => path);
+    for (const client of [server.client(shop), other.client(shop)]) {
+      for (const [count, expected] of [
+        [2, { price: '3.50', count: 2 }],
+        ['two', ['count']],
+      ]) {
+        const item = lastValueFrom(client.list(count).toObservable());
+        const calls = [client.put(toRow(count)), client.putLater(toRow(count)), client.get(count), item];
+        const outcomes = await simulator.settle(Promise.all(calls.map((one) => one.catch(toPaths))), 1000);
+        assert.deepEqual(outcomes, [expected, expected, expected, expected]);
+      }
+    }
+    assert.equal(await server.client(shop).keep(price), price, 'a local schema may still expect the instance');
     await cluster.stop();
   });
 
