@@ -196,7 +196,9 @@ export class RequestGuard {
     request: ConsoleRequest,
   ): Promise<LoginDetails & { readonly user?: ConsoleUser | Caller | undefined }> {
     const { needsLogin, authenticate, cookies, oidc } = this.#parts;
-    if (!needsLogin()) return { user: localUser };
+    // A token belongs to an account, so its creation uses credentials even on a console that does not require them.
+    const isForToken = request.path === '/api/tokens/create' && readHeader(request, 'authorization') !== undefined;
+    if (!needsLogin() && !isForToken) return { user: localUser };
     const { headers, from } = request;
     const hookUser = authenticate && (await this.#withTimeout(Promise.resolve({ headers, from }).then(authenticate)));
     if (isUser(hookUser)) return { user: hookUser, source: 'hook' };

@@ -18,6 +18,18 @@ describe('accounts and roles in the console', function access() {
   const consoles = new Consoles();
   afterEach(() => consoles.stop());
 
+  it('creates the token of an account on a console that needs no login', async () => {
+    const { client } = await consoles.start({ registry: true, accounts: { billing: { key, call: ['shop'] } } });
+    const request = { label: 'app' };
+    const create = (sender: Client) => sender.json<{ user: string; token: string }>('tokens/create', request);
+    const { user, token } = await create(client.as('billing'));
+    const child = await create(new Client(client.url, { authorization: `Bearer ${token}` }));
+    assert.deepEqual([user, child.user], ['billing', 'billing']);
+    assert.equal(await client.as('billing', 'a wrong password').status('tokens/create', request), 401);
+    assert.equal(await client.status('tokens/create', request), 403);
+    assert.equal(await client.as('billing').status('members'), 200, 'other endpoints still need no login');
+  });
+
   it('refuses every route without a login, and to an account without permissions', async () => {
     const { client } = await consoles.start({ accounts: { nobody: key } }, { accounts: true });
     const { paths } = await client
