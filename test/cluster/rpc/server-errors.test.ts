@@ -87,7 +87,7 @@ describe('the errors of a server', () => {
     caller = await cluster.settle(cluster.start('caller', { logger }));
     const take = (input: string): void => {
       stockRuns += 1;
-      throw stockErrors[input]?.();
+      throw stockErrors[input]?.() ?? new Error(`no error for ${input}`);
     };
     caller.rpc.register(stock, { take, once: () => take('unavailable') });
     server.rpc.register(orders, {

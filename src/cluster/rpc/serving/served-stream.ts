@@ -166,8 +166,8 @@ export class ServedStream implements PumpTarget {
    */
   #holdItems(): HeldItems | undefined {
     const { link } = this.#port;
-    if (link === undefined || (link.peer.account !== undefined && isSystemService(this.#method.service)))
-      return undefined;
+    const isForEdge = link?.peer.account !== undefined && isSystemService(this.#method.service);
+    if (link === undefined || isForEdge) return undefined;
     const owner = this.#call.login;
     return owner === undefined ? undefined : this.#shared.usage?.holdItems({ owner, quotas: noQuotas });
   }

@@ -129,7 +129,7 @@ describe('schemas', () => {
         put: call<unknown, unknown>({ input: row }),
         putLater: call<unknown, unknown>({ input: row.refine(() => Promise.resolve(true)) }),
         get: call<unknown, unknown>({ output: row }),
-        list: stream<unknown, unknown>({ output: row }),
+        list: stream<unknown>({ output: row }),
         keep: call<unknown, unknown>({ input: z.instanceof(Decimal) }),
       },
     });
