@@ -68,7 +68,7 @@ export { fallbackCalls, type FallbackCallsOptions } from './cluster/rpc/intercep
 export { limitCalls, type LimitCallsOptions } from './cluster/rpc/interceptors/limit-calls.js';
 export type { BreakerOptions } from './cluster/rpc/machine/breaker.js';
 export type { RetryOptions } from './cluster/rpc/machine/retry-policy.js';
-export { plainData } from './cluster/rpc/plain-data.js';
+export { plainData, type PlainDataSchema } from './cluster/rpc/plain-data.js';
 export type { RpcOptions } from './cluster/rpc/rpc-options.js';
 export { fromCredit, type LossyPolicy, type LossySource, withOverflow } from './cluster/rpc/sources.js';
 export { type CallTracing, traceCalls } from './cluster/rpc/trace-calls.js';

@@ -44,7 +44,7 @@ export {
   stream,
 } from '../cluster/rpc/contract.js';
 export { type DefinedError, defineError, type ErrorDefinition } from '../cluster/rpc/define-error.js';
-export { plainData } from '../cluster/rpc/plain-data.js';
+export { plainData, type PlainDataSchema } from '../cluster/rpc/plain-data.js';
 export type { PlainData } from '../io/codec/plain-data-type.js';
 export { type ClassOptions, registerClass } from '../io/codec/register-class.js';
 export type {

@@ -121,6 +121,30 @@ describe('the package in a project', function projects() {
     }
   });
 
+  it('lets a program export schemas and contracts whose declarations import no other package', async () => {
+    // With pnpm, a declaration that needs one of our dependencies fails with TS2742.
+    const contracts = `import { call, defineError, defineService, plainData } from 'scalebus';
+      export const order = plainData<{ at: Date }>();
+      export const find = call({ input: plainData<number>(), output: order });
+      export const orders = defineService('orders', { version: '1.0.0', methods: { find } });
+      export const soldOut = defineError('sold-out', { schema: plainData<number>() });`;
+    const files = ['contracts.mts', 'contracts.cts'];
+    for (const file of files) folder.write(file, contracts);
+    const compilerOptions = {
+      strict: true,
+      module: 'nodenext',
+      types: ['node'],
+      declaration: true,
+      skipLibCheck: true,
+    };
+    folder.write('contracts.json', JSON.stringify({ compilerOptions, files }));
+    await folder.type('npx tsc -p contracts.json');
+    for (const file of ['contracts.d.mts', 'contracts.d.cts']) {
+      const imported = readFileSync(join(folder.path, file), 'utf8').match(/(?<=import\(")[^"]+/g);
+      assert.deepEqual(new Set(imported), new Set(['scalebus']), file);
+    }
+  });
+
   it('runs from a single esbuild bundle built with the options of the guide', async () => {
     const commands = readNamedBlock('docs/guide/getting-started.md', 'esbuild').split('\n');
     assert.equal(commands.length, 2);

@@ -4,13 +4,19 @@ import { toEncodable } from '../../io/codec/data-codec.js';
 import type { PlainData } from '../../io/codec/plain-data-type.js';
 
 /**
+ * The Standard Schema that `plainData` returns. It has a name in this package, so that a program's declaration files
+ * need not import the package of the standard, which pnpm hides from them.
+ */
+export interface PlainDataSchema<T> extends StandardSchemaV1<T, PlainData<T>> {}
+
+/**
  * A schema that converts all instances in a value to plain data, so that the receiver has the same value and the right
  * type on every node. It refuses what cannot be sent, and checks nothing else.
  *
  * @example
  * const find = call({ input: plainData<string>(), output: plainData<Order>() });
  */
-export function plainData<T>(): StandardSchemaV1<T, PlainData<T>>;
+export function plainData<T>(): PlainDataSchema<T>;
 export function plainData(): StandardSchemaV1 {
   return { '~standard': { version: 1, vendor: 'scalebus', validate } };
 }
