@@ -1,4 +1,4 @@
-import { type ClusterError, readField } from './errors.js';
+import { ClusterError, readField } from './errors.js';
 
 /**
  * What the nodes along a chain of calls have learned about an error. The marks travel with the error, and leave its
@@ -15,6 +15,11 @@ const marksByError = new WeakMap<ClusterError, ErrorMarks>();
 
 export function marksOf(error: ClusterError): ErrorMarks {
   return marksByError.get(error) ?? {};
+}
+
+/** True if a node has blamed a thrown value on the server, and has therefore logged it. */
+export function isServerError(thrown: unknown): boolean {
+  return thrown instanceof ClusterError && marksOf(thrown).blame === 'server';
 }
 
 /** Adds marks to an error, and returns it. */

@@ -7,6 +7,7 @@
 import { CancelSource } from '../base/cancel.js';
 import { tenantTurnsOf } from '../cluster/bus/tenant-turns.js';
 import { after } from '../base/clock.js';
+import { isServerError } from '../base/error-marks.js';
 import { ClusterError, errorText } from '../base/errors.js';
 import { toObjectBytes } from '../base/heap-bytes.js';
 import { findJsonHeapBytes } from '../base/json-size.js';
@@ -152,8 +153,8 @@ export class ConsoleApp {
     const { logger, metrics } = this.#parts;
     const response = await this.#dispatch(request, pending).catch((error: unknown) => {
       const failed = errorToResponse(error);
-      // `request.gone` is cancelled when the client disconnects.
-      if (failed.status === 500 && !request.gone.cancelled) {
+      // `request.gone` is cancelled when the client disconnects. A handler's node has logged a server error already.
+      if (failed.status === 500 && !request.gone.cancelled && !isServerError(error)) {
         logger.warn('an HTTP request failed', { path: request.path.slice(0, 200), error });
       }
       return failed;

@@ -64,8 +64,7 @@ import type { CallDrain } from './serving/call-drain.js';
 import { createRegistration, type Registration } from './serving/registration.js';
 import type { LinkAccounts } from './serving/link-accounts.js';
 import { RpcServer, type RpcServerDeps } from './serving/rpc-server.js';
-import type { ServedCall } from './serving/served-call.js';
-import type { ServingContext } from './serving/serving-context.js';
+import type { ServedCall, ServingContext } from './serving/served-call.js';
 import { TurnClock } from './turn-clock.js';
 import { inSubscriberContext } from './emit-in.js';
 

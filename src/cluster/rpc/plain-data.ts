@@ -7,7 +7,7 @@ import type { PlainData } from '../../io/codec/plain-data-type.js';
  * The Standard Schema that `plainData` returns. It has a name in this package, so that a program's declaration files
  * need not import the package of the standard, which pnpm hides from them.
  */
-export interface PlainDataSchema<T> extends StandardSchemaV1<T, PlainData<T>> {}
+export type PlainDataSchema<T> = StandardSchemaV1<T, PlainData<T>>;
 
 /**
  * A schema that converts all instances in a value to plain data, so that the receiver has the same value and the right

@@ -5,7 +5,7 @@
  * them up when a call fails.
  */
 import type { Clock } from '../../base/clock.js';
-import { addMarks, type ErrorMarks, marksOf } from '../../base/error-marks.js';
+import { addMarks, type ErrorMarks, isServerError, marksOf } from '../../base/error-marks.js';
 import { ClusterError, type ErrorCode, readField } from '../../base/errors.js';
 import { isTransient } from '../../base/failures.js';
 import type { Logger } from '../../base/logger.js';
@@ -75,7 +75,7 @@ export class ServerErrorLog {
   /** Called with each error that a handler's call ends with, before it is sent. */
   report({ service, name: method, isForwarder }: ServedMethod, error: ClusterError): void {
     const cause = causes.get(error);
-    if (cause === undefined || marksOf(error).blame !== undefined || isSystemService(service)) return;
+    if (cause === undefined || isServerError(error) || isSystemService(service)) return;
     // A forwarded call is the client's own, so its failure means the same as without the forwarding.
     if (cause === 'failed-call' && isForwarder === true) return;
     addMarks(error, { blame: 'server' });

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import * as z from 'zod';
+import { silentLogger } from '../../../src/base/logger.js';
 import { type AuditEntry, call, ClusterError, defineService } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
 import { Client, Consoles, key, relayedMembers } from './console-fixture.js';
@@ -17,6 +19,16 @@ describe('accounts and roles in the console', function access() {
   this.timeout(60_000);
   const consoles = new Consoles();
   afterEach(() => consoles.stop());
+
+  it('responds to the wrong output of a handler with status 500, and logs it once', async () => {
+    const logged: string[] = [];
+    const note = (text: string): void => void logged.push(text);
+    const { node, client } = await consoles.start({ logger: { ...silentLogger, warn: note, error: note } });
+    const shop = defineService('shop', { version: '1.0.0', methods: { price: call({ output: z.number() }) } });
+    node.rpc.register(shop, { price: () => 'three' as never });
+    logged.length = 0;
+    assert.deepEqual([await client.status('services/shop/price', {}), logged.length], [500, 1]);
+  });
 
   it('creates the token of an account on a console that needs no login', async () => {
     const { client } = await consoles.start({ registry: true, accounts: { billing: { key, call: ['shop'] } } });

@@ -4,7 +4,7 @@ import { noQuotas } from '../../access/machine/quotas.js';
 import { callerHeader, isSystemService, userHeader } from '../../access/system-names.js';
 import type { Route } from '../call-metadata.js';
 import type { ServedMethod } from '../serving/registration.js';
-import type { ServingContext } from '../serving/serving-context.js';
+import type { ServingContext } from '../serving/served-call.js';
 import { idempotencyHeader } from '../idempotency-key.js';
 import { captureCaller } from './calling-context.js';
 import { callOnce, createStream } from './client-builder.js';

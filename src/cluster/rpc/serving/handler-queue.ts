@@ -4,8 +4,7 @@ import { isSystemService } from '../../access/system-names.js';
 import { ClientScheduler } from '../../link/client-scheduler.js';
 import type { SocketReads } from '../../link/socket-reads.js';
 import type { TurnClock } from '../turn-clock.js';
-import type { ServedCall } from './served-call.js';
-import type { ServingContext } from './serving-context.js';
+import type { ServedCall, ServingContext } from './served-call.js';
 
 /**
  * Calls are queued once the node has handled calls for this long without a break. Thousands of cheap calls stay below

@@ -1,17 +1,23 @@
 import type { LateWork } from '../../access/late-handlers.js';
-import type { ServingContext } from './serving-context.js';
+import type { Usage } from '../../access/usage.js';
+
+/** The parts of a node's `ServingContext` that account late handlers. */
+interface LateContext {
+  readonly usage?: Pick<Usage, 'lateHandlers'> | undefined;
+  countLate(change: 1 | -1): void;
+}
 
 /**
  * The accounting for a handler that runs although no caller waits for it, because its call has ended or is one-way. No
  * caller limits the number of such handlers, so their memory is charged from construction until the handler ends.
  */
 export class LateHandler {
-  readonly #shared: ServingContext;
+  readonly #shared: LateContext;
   readonly #isBuiltIn: boolean;
   readonly #releaseMemory: (() => void) | undefined;
   #delaysStop = false;
 
-  constructor(shared: ServingContext, work: LateWork) {
+  constructor(shared: LateContext, work: LateWork) {
     this.#shared = shared;
     this.#isBuiltIn = work.isBuiltIn;
     this.#releaseMemory = shared.usage?.lateHandlers?.add(this, work);

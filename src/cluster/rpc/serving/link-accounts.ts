@@ -14,7 +14,7 @@ import { throwRefusal, type Usage } from '../../access/usage.js';
 import type { CallHead } from '../call-metadata.js';
 import { CreditedQueue } from '../credited-queue.js';
 import type { ServerInterceptor } from '../service-types.js';
-import type { ServingContext } from './serving-context.js';
+import type { ServingContext } from './served-call.js';
 
 /**
  * Maximum encoded size of a value from an RSocket client. It is decoded in one step, so it has the same limit as a body

@@ -31,8 +31,7 @@ import { LongInputs } from './long-inputs.js';
 import { type FoundRoute, RouteCache } from './route-cache.js';
 import { acceptScalecubeCall, type ScalecubeCallServer } from './scalecube-call.js';
 import type { ResponsePort } from './response-port.js';
-import { ServedCall } from './served-call.js';
-import type { ServingContext } from './serving-context.js';
+import { ServedCall, type ServingContext } from './served-call.js';
 import { StreamPort } from './stream-port.js';
 import { withOptionalNulls } from './optional-nulls.js';
 

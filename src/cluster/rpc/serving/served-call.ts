@@ -1,22 +1,24 @@
 import type { Observable } from 'rxjs';
 import { isObservable } from 'rxjs/internal/util/isObservable';
 import { onAbort } from '../../../base/abort-listener.js';
-import { after, type MonotonicMs } from '../../../base/clock.js';
-import type { Live } from '../../../base/collections/live-list.js';
+import { after, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import type { Live, LiveList } from '../../../base/collections/live-list.js';
 import { ClusterError, mayHaveRun } from '../../../base/errors.js';
 import { releaseSource } from '../../../base/release-source.js';
 import { isThenable } from '../../../base/thenable.js';
-import type { WheelEntry } from '../../../base/time/timer-wheel.js';
+import type { TimerWheel, WheelEntry } from '../../../base/time/timer-wheel.js';
 import type { Timing } from '../../../io/metrics/latency.js';
 import { type AsyncContext, createEmptyContext } from '../../../io/nodejs/async-context.js';
 import type { LateWork } from '../../access/late-handlers.js';
 import { isSystemService, userHeader, viaHeader } from '../../access/system-names.js';
+import type { Usage } from '../../access/usage.js';
 import type { CallHead } from '../call-metadata.js';
-import type { ScopedCall } from '../call-scope.js';
-import { idempotencyHeader, type KeyedCall, refuseKey } from '../idempotency-key.js';
+import type { CallScope, ScopedCall } from '../call-scope.js';
+import { idempotencyHeader, type KeyedCall, refuseKey, type ResponseStore } from '../idempotency-key.js';
 import { isNotExecuted } from '../not-executed.js';
-import { noteWrongOutput } from '../server-errors.js';
+import { noteWrongOutput, type ServerErrorLog } from '../server-errors.js';
 import type { CallContext, ServerInterceptor } from '../service-types.js';
+import type { TurnClock } from '../turn-clock.js';
 import { prepareOutput } from './call-output.js';
 import { LastItem } from './last-item.js';
 import { LateHandler } from './late-handler.js';
@@ -24,7 +26,34 @@ import type { ServedMethod } from './registration.js';
 import type { ResponsePort } from './response-port.js';
 import { checkValue } from './schema-check.js';
 import { ServedStream } from './served-stream.js';
-import type { ServingContext } from './serving-context.js';
+
+/** State shared by all calls that this node serves. */
+export interface ServingContext {
+  readonly clock: Clock;
+  /** A clock that reuses one reading of the time for a burst of calls, which is cheaper. */
+  readonly cachedClock: TurnClock;
+  readonly scope: CallScope;
+  readonly interceptors: readonly ServerInterceptor[];
+  readonly deadlines: TimerWheel;
+  readonly activeCalls: LiveList<ServedCall>;
+  /** Accounts the memory of handlers that outlive their call, and of the outgoing items of streams. */
+  readonly usage?: Pick<Usage, 'lateHandlers' | 'holdItems'> | undefined;
+  /** Store of the responses for idempotency keys. While it is undefined, calls with a key are rejected. */
+  responseStore?: ResponseStore;
+  /** Number of items that the caller of a channel may send in advance. */
+  readonly inputWindow: number;
+  /** Counts items that a source discarded because the caller was too slow. */
+  onItemsDropped(count: number): void;
+  /** Called when a call has ended, so that a stopping node can wait for the last one. */
+  onCallEnded(): void;
+  /** Called with 1 when a handler of the program outlives its call, and with -1 when that handler ends. */
+  countLate(change: 1 | -1): void;
+  /** Reports the failure of a one-way call, of which the caller will not learn. */
+  oneWayFailed(method: ServedMethod, error: unknown): void;
+  /** Reports any other error that a handler threw, also after its call had ended. */
+  onHandlerError(method: ServedMethod, error: unknown): void;
+  readonly serverErrors: ServerErrorLog;
+}
 
 /**
  * The serving side of one call of any kind, and the `CallContext` that its handler gets. `RpcServer` creates it with a

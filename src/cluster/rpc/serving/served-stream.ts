@@ -1,7 +1,9 @@
+import type { Clock } from '../../../base/clock.js';
 import type { ClusterError } from '../../../base/errors.js';
 import type { HeldItems } from '../../access/held-items.js';
 import { noQuotas } from '../../access/machine/quotas.js';
 import { isSystemService } from '../../access/system-names.js';
+import type { Usage } from '../../access/usage.js';
 import { CreditedQueue } from '../credited-queue.js';
 import { isPushing, type Pump, type PumpTarget, startPump } from '../pump.js';
 import { noteWrongOutput } from '../server-errors.js';
@@ -9,10 +11,21 @@ import { prepareOutput, prepareOutputSync } from './call-output.js';
 import type { ServedMethod } from './registration.js';
 import type { ResponsePort } from './response-port.js';
 import { checkValueSync } from './schema-check.js';
-import type { ServedCall } from './served-call.js';
-import type { ServingContext } from './serving-context.js';
 
-type Call = Pick<ServedCall, 'hasEnded' | 'signal' | 'login' | 'complete' | 'fail' | 'inSourceContext'>;
+/** The parts of a `ServedCall` that its stream uses. */
+interface Call extends Pick<PumpTarget, 'signal' | 'complete' | 'fail'> {
+  readonly hasEnded: boolean;
+  readonly login: string | undefined;
+  inSourceContext<T>(work: () => T): T;
+}
+
+/** The parts of a node's `ServingContext` that streams use. */
+interface StreamContext {
+  readonly clock: Clock;
+  readonly inputWindow: number;
+  readonly usage?: Pick<Usage, 'holdItems'> | undefined;
+  onItemsDropped(count: number): void;
+}
 
 /**
  * Moves the items of a served stream or channel. Its `ServedCall` runs the handler, and decides when the call ends.
@@ -23,7 +36,7 @@ type Call = Pick<ServedCall, 'hasEnded' | 'signal' | 'login' | 'complete' | 'fai
  */
 export class ServedStream implements PumpTarget {
   readonly #call: Call;
-  readonly #shared: ServingContext;
+  readonly #shared: StreamContext;
   readonly #method: ServedMethod;
   readonly #port: ResponsePort;
   /** Number of items sent or received so far. */
@@ -39,7 +52,7 @@ export class ServedStream implements PumpTarget {
   /** Charges the memory of outgoing items to the caller's login, if there is one. */
   #itemMemory: HeldItems | undefined;
 
-  constructor(call: Call, shared: ServingContext, method: ServedMethod, port: ResponsePort) {
+  constructor(call: Call, shared: StreamContext, method: ServedMethod, port: ResponsePort) {
     this.#call = call;
     this.#shared = shared;
     this.#method = method;
