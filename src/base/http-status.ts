@@ -1,4 +1,5 @@
-import type { ErrorCode } from './errors.js';
+import { isServerError } from './error-marks.js';
+import { ClusterError, type ErrorCode } from './errors.js';
 
 /** The HTTP status of each error code. Codes that are not listed are server errors (500). */
 const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
@@ -25,6 +26,8 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
 };
 
 /** Returns the HTTP status with which an error is reported to an external client. */
-export function errorCodeToStatus(code: ErrorCode): number {
-  return statuses[code] ?? 500;
+export function errorToStatus(error: unknown): number {
+  const status = statuses[ClusterError.from(error, 'internal').code] ?? 500;
+  // A handler's wrong output or failed call keeps its code, but must not tell the client that its request was wrong.
+  return isServerError(error) ? Math.max(500, status) : status;
 }

@@ -1,6 +1,6 @@
 import type { Clock } from '../base/clock.js';
 import type { ErrorCode } from '../base/errors.js';
-import { errorCodeToStatus } from '../base/http-status.js';
+import { errorToStatus } from '../base/http-status.js';
 import { toJson } from '../base/plain-json.js';
 import { errorToBody } from '../host/operations/live.js';
 import { findPageJson } from '../host/operations/paging.js';
@@ -11,8 +11,7 @@ import type { PlainResponse } from './http-message.js';
 
 /** Converts an error to a JSON response. Its field `ran` says whether the work may have been done. */
 export function errorToResponse(error: unknown): PlainResponse {
-  const body = errorToBody(error);
-  return jsonResponse({ error: body }, errorCodeToStatus(body.code));
+  return jsonResponse({ error: errorToBody(error) }, errorToStatus(error));
 }
 
 export function jsonResponse(value: unknown, status = 200): PlainResponse {

@@ -11,7 +11,7 @@
 import { sameBytes } from '../../../base/bytes.js';
 import { plainErrorBody } from '../../../base/error-body.js';
 import { ClusterError, errorText } from '../../../base/errors.js';
-import { errorCodeToStatus } from '../../../base/http-status.js';
+import { errorToStatus } from '../../../base/http-status.js';
 import { headersBytesMax, headersMax } from '../../../base/limits.js';
 import type { PayloadView } from '../../../base/payload-view.js';
 import { textToBytes } from '../../../base/text.js';
@@ -161,7 +161,7 @@ class ScalecubeStream implements Stream {
     if (this.#isEnded) return;
     this.#isEnded = true;
     const error = readError({ code, data }, this.#form.qualifier);
-    const status = errorCodeToStatus(error.code);
+    const status = errorToStatus(error);
     this.#pendingError = {
       metadata: this.#form.format.write({
         q: this.#form.qualifier,
