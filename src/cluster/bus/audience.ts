@@ -2,7 +2,7 @@ import type { BusAudience, BusSubscription } from './api.js';
 import type { Bypassed } from './bypass.js';
 import type { LocalDelivery } from './local-delivery.js';
 import type { Outlet } from './outlet.js';
-import { hasGroupsToChoose } from './publisher.js';
+import { hasGroupsToChoose } from './group-election.js';
 import { SubscriptionHandle } from './subscription.js';
 
 export interface AudienceDeps {

@@ -29,6 +29,7 @@ import type { NodeContexts } from '../rpc/node-contexts.js';
 import { aroundDelivery, type BusBypass, type SinkOptions } from './bypass.js';
 import { type ConfirmDeps, publishConfirmed } from './confirm.js';
 import { createBypass } from './create-bypass.js';
+import { Dispatcher } from './dispatcher.js';
 import type {
   BusRequestManyOptions,
   BusRequestOptions,
@@ -40,14 +41,15 @@ import type {
   Undelivered,
 } from './event-bus.js';
 import { explainSubscriptions, type Explanation, nameMembers } from './explain.js';
+import { GroupElection } from './group-election.js';
 import { type AccessRequest, type BusHooks, hookHandler, isAllowedBy } from './hooks.js';
 import { HandlerMeter } from './handler-meter.js';
 import type { BusLinkInfo } from './link-info.js';
 import { LocalDelivery } from './local-delivery.js';
 import { createObservable, type BusObservable } from './observe.js';
 import type { Outlet } from './outlet.js';
-import { checkPublishOptions, checkValueList, toPublishOptions } from './publish-options.js';
-import { noOptions, Publisher } from './publisher.js';
+import { checkPublishOptions, checkValueList, noOptions, toPublishOptions } from './publish-options.js';
+import { Publisher } from './publisher.js';
 import {
   publishFrom,
   type EventSource,
@@ -109,6 +111,7 @@ export class BusCore implements EventBus {
   readonly #deps: BusCoreDeps;
   readonly #hooks: BusHooks;
   readonly #outlet: Outlet | undefined;
+  readonly #election: GroupElection;
   readonly #publisher: Publisher;
   readonly #errorListeners = new Listeners<BusFault>();
   readonly #undeliveredListeners = new Listeners<Undelivered>();
@@ -146,13 +149,17 @@ export class BusCore implements EventBus {
     this.#admission = new Admission({ self: deps.self.name, hooks: this.#hooks, outlet: this.#outlet });
     this.#capacity = new SourceCapacity(this.delivery, this.#outlet);
     const shared = { ...deps, delivery: this.delivery, outlet: this.#outlet, hooks: this.#hooks };
-    this.#publisher = new Publisher({ ...shared, checkValues });
+    this.#election = new GroupElection(shared);
+    const dispatcher = new Dispatcher({ ...shared, election: this.#election });
+    this.#publisher = new Publisher({ ...shared, dispatcher, checkValues });
     this.requests = new BusRequests({ ...shared, checkValues });
     this.bypass = createBypass({
       ...this.#confirmDeps,
       core: this,
       audience: this.audience,
       publisher: this.#publisher,
+      dispatcher,
+      election: this.#election,
       hooks: this.#hooks,
       checkRunning: () => (this.#stopped ? this.#throwStopped() : undefined),
     });
@@ -400,7 +407,7 @@ export class BusCore implements EventBus {
       node: this.#deps.self.name,
       subscriptions: explainSubscriptions(match, normalizedTopic),
       nodes,
-      groups: nameMembers(this.#publisher.explainGroups(normalizedTopic), this.delivery, normalizedTopic),
+      groups: nameMembers(this.#election.explain(normalizedTopic), this.delivery, normalizedTopic),
       responders: this.requests.explain(normalizedTopic),
     };
   }

@@ -12,9 +12,10 @@ import type { TimerWheel, WheelEntry } from '../../base/time/timer-wheel.js';
 import type { ConfirmLevel, ConfirmOptions, ConfirmReport, Receipt } from './api.js';
 import { Barrier } from './barrier.js';
 import type { ChooseBypassed } from './bypass.js';
+import type { ObservedPublish, PublishObserver } from './dispatcher.js';
 import type { ConfirmOutcome, ConfirmListener, EventCopy } from './outlet.js';
 import { checkConfirmOptions } from './publish-options.js';
-import type { Publisher, PublishObserver, ObservedPublish } from './publisher.js';
+import type { Publisher } from './publisher.js';
 
 export interface ConfirmDeps {
   readonly clock: Clock;
@@ -29,7 +30,7 @@ export interface ConfirmDeps {
  * caller delivers the event to them itself.
  */
 export function publishConfirmed(
-  publisher: Pick<Publisher, 'publishLocal' | 'publishObserved'>,
+  publisher: Pick<Publisher, 'tryLocalOnly' | 'startConfirmed'>,
   deps: ConfirmDeps,
   { topic, value, choose }: { readonly topic: string; readonly value: unknown; readonly choose?: ChooseBypassed },
   options: ConfirmOptions,
@@ -39,11 +40,11 @@ export function publishConfirmed(
     const { clock, deadlines, self } = deps;
     const { level = 'delivered', timeoutMs = 5000 } = options;
     const localHandlers = level === 'handled' ? new Barrier() : undefined;
-    // Fast path: `publishLocal` returns `undefined`, without publishing, if the event needs groups or other nodes.
-    const receipt = choose === undefined ? publisher.publishLocal(topic, value, options, localHandlers) : undefined;
+    // Fast path: `tryLocalOnly` returns `undefined`, without publishing, if the event needs groups or other nodes.
+    const receipt = choose === undefined ? publisher.tryLocalOnly(topic, value, options, localHandlers) : undefined;
     if (receipt !== undefined) return new LocalConfirmation(deps, receipt, localHandlers, resolve).begin(timeoutMs);
     const confirmation = new Confirmation(self, level, localHandlers, choose);
-    confirmation.begin(publisher.publishObserved(topic, value, options, confirmation));
+    confirmation.begin(publisher.startConfirmed(topic, value, options, confirmation));
     deadlines.set(confirmation, after(clock.now(), timeoutMs));
     confirmation.whenDone((report) => {
       deadlines.cancel(confirmation);

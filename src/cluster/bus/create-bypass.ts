@@ -3,6 +3,8 @@ import type { BusAudience, ConfirmOptions, ConfirmReport, Receipt } from './api.
 import { traceSend } from './bus-spans.js';
 import type { BusBypass } from './bypass.js';
 import { type ConfirmDeps, publishConfirmed } from './confirm.js';
+import type { Dispatcher } from './dispatcher.js';
+import type { GroupElection } from './group-election.js';
 import { assertSynchronous, type BusHooks } from './hooks.js';
 import type { Publisher } from './publisher.js';
 
@@ -11,6 +13,8 @@ export interface BypassDeps extends ConfirmDeps {
   readonly core: { readonly tracing: Tracing | undefined; readonly onPublished: ((topic: string) => void) | undefined };
   readonly audience: BusAudience;
   readonly publisher: Publisher;
+  readonly dispatcher: Dispatcher;
+  readonly election: GroupElection;
   readonly hooks: BusHooks;
   /** Throws `stopped` if the bus has stopped. */
   readonly checkRunning: () => void;
@@ -26,7 +30,7 @@ export interface BypassDeps extends ConfirmDeps {
  * `redeliverToGroup` hands an event that one member of a subscription group has not handled to another member.
  */
 export function createBypass(deps: BypassDeps): BusBypass {
-  const { core, audience, publisher, checkRunning } = deps;
+  const { core, audience, publisher, dispatcher, election, checkRunning } = deps;
   const { onPublish, onDeliver } = deps.hooks;
   return {
     mayChangeTopics: onPublish !== undefined,
@@ -48,8 +52,9 @@ export function createBypass(deps: BypassDeps): BusBypass {
         {
           // Reuse the confirmation logic with a substitute publisher. It declines the fast path for local delivery, and
           // sends the event only to the group.
-          publishLocal: () => undefined,
-          publishObserved: (_topic, _value, _options, watch) => publisher.redeliverToGroup(event, group, except, watch),
+          tryLocalOnly: () => undefined,
+          startConfirmed: (_topic, _value, _options, observer) =>
+            dispatcher.redeliverToGroup(event, group, except, observer),
         },
         deps,
         { topic: event.topic, value: event.value },
@@ -57,7 +62,7 @@ export function createBypass(deps: BypassDeps): BusBypass {
       );
     },
     // Returns the member that a group would choose, without publishing.
-    findMember: (...choice) => publisher.findMember(...choice),
+    findMember: (...choice) => election.findNode(...choice),
     // Returns the event as subscription `id` would see it after the `onDeliver` hook. A caller that bypasses the bus
     // must apply that hook itself.
     viewOf: onDeliver && ((event, id) => assertSynchronous('onDeliver', onDeliver(event, id))),

@@ -7,6 +7,9 @@ import { checkEventOptions, eventOptionNames } from './event-options.js';
 import type { BusHooks } from './hooks.js';
 import type { PublishFromOptions } from './publish-from.js';
 
+/** The default options. The shortcuts of the publisher compare by identity. */
+export const noOptions: PublishOptions = Object.freeze({});
+
 /**
  * Internal option of `publish` and `request`: the value already encoded as MessagePack by `packInSlices`. These bytes
  * are then sent to other nodes and stored in streams, so that a large value is not encoded again.

@@ -10,7 +10,7 @@ import type {
 } from '../api.js';
 import type { BusCore } from '../bus-core.js';
 import { noHeaders, SharedEvent } from '../event.js';
-import { hasGroupsToChoose } from '../publisher.js';
+import { hasGroupsToChoose } from '../group-election.js';
 import { Subscriber } from '../subscriber.js';
 import { SubscriptionHandle } from '../subscription.js';
 import type { ClusterOutlet, PlainExtras } from './cluster-outlet.js';

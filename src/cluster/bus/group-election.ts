@@ -1,0 +1,237 @@
+/**
+ * Chooses the member of each group that gets an event. A *group* is a set of subscriptions, on any nodes, of which only
+ * one gets each event.
+ *
+ * The publisher chooses a node for each group, and that node chooses among its own members. The exception are members
+ * with `overflow: 'block'`. Each has a channel of its own from every publisher, a *lane*, so the publisher chooses among
+ * them too.
+ */
+import type { Clock } from '../../base/clock.js';
+import type { NodeId } from '../../base/ids.js';
+import type { Random } from '../../base/random.js';
+import { findBusTenant } from '../../base/tenant-names.js';
+import { chooseCandidate, isFreeStrategy, legacyNameOf, type Candidate } from './machine/group.js';
+import type { PublishOptions } from './api.js';
+import { addWinner, laneToCandidate, nodeToCandidate } from './candidate.js';
+import type { Recipients, RecipientGroup } from './delivery-plan.js';
+import type { ExplainedGroup } from './explain.js';
+import { isFull, type LocalDelivery } from './local-delivery.js';
+import type { LaneWinner, Outlet, Route, RouteGroup, Winners } from './outlet.js';
+import type { Subscriber } from './subscriber.js';
+import { tenantTurnsOf } from './tenant-turns.js';
+
+export interface GroupElectionDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly self: NodeId;
+  readonly delivery: LocalDelivery;
+  readonly outlet: Outlet | undefined;
+}
+
+/** An event with the subscriptions that match it, on this node (`recipients`) and on others (`route`). */
+export interface MatchedEvent {
+  readonly topic: string;
+  readonly recipients: Recipients;
+  readonly route: Route | undefined;
+  readonly options: PublishOptions;
+}
+
+/** The members that were chosen for the groups of one event. */
+export interface ChosenMembers {
+  readonly local: readonly Subscriber[];
+  readonly remote: Winners | undefined;
+  /** Number of groups for which a member was chosen. */
+  readonly groups: number;
+  /** Number of groups that have no reachable member, or that exceed the number that one event can name. */
+  readonly dropped: number;
+}
+
+/** Applies the strategy of each group to its members. It keeps no state between events. */
+export class GroupElection {
+  readonly #deps: GroupElectionDeps;
+
+  constructor(deps: GroupElectionDeps) {
+    this.#deps = deps;
+  }
+
+  /** Chooses one member of each group of an event. `excludedNodes` lists other nodes that must not be chosen. */
+  chooseMembers(event: MatchedEvent, excludedNodes?: ReadonlySet<string>): ChosenMembers {
+    const { topic, recipients, route, options } = event;
+    if (!hasGroupsToChoose(recipients.groups, route, options)) return nobodyChosen;
+    const remoteGroups = route?.groups ?? noGroups;
+    const { soleMembers } = recipients;
+    if (soleMembers !== undefined && remoteGroups.length === 0 && options.exceptGroups === undefined) {
+      return { local: soleMembers, remote: undefined, groups: soleMembers.length, dropped: 0 };
+    }
+    const tenant = findBusTenant(topic);
+    // Each of a tenant's rules is a group, so one event can need hundreds of choices. They take time on this node even
+    // if the rules run elsewhere, so they count against the tenant's share of the event loop.
+    if (tenant !== undefined) {
+      tenantTurnsOf(this.#deps.clock).count(tenant, recipients.groups.length + remoteGroups.length);
+    }
+    const criteria = { key: options.key ?? topic, excludedNodes };
+    const choices = new Choices();
+    for (const name of groupNames(recipients.groups, remoteGroups)) {
+      if (options.exceptGroups?.includes(name) === true) continue;
+      this.#chooseMember(findGroup(recipients.groups, name), findGroup(remoteGroups, name), criteria, choices);
+    }
+    return choices;
+  }
+
+  /** Returns the node that would be chosen for a group now, or `undefined` if no member is reachable. */
+  findNode(
+    group: string,
+    topic: string,
+    key: string | undefined,
+    excludedNodes?: ReadonlySet<string>,
+  ): string | undefined {
+    const { delivery, outlet } = this.#deps;
+    const localGroup = findGroup(delivery.find(topic).match.own.groups, group);
+    const remoteGroup = findGroup(outlet?.find(topic).groups ?? noGroups, group);
+    return this.#chooseNode(localGroup, remoteGroup, { key: key ?? topic, excludedNodes });
+  }
+
+  /** Lists the groups of a topic. It names the node that would be chosen if that does not depend on chance or load. */
+  explain(topic: string): readonly ExplainedGroup[] {
+    const { delivery, outlet, self } = this.#deps;
+    const localGroups = delivery.find(topic).match.own.groups;
+    const remoteGroups = outlet?.find(topic).groups ?? noGroups;
+    return Array.from(groupNames(localGroups, remoteGroups), (name) => {
+      const localGroup = findGroup(localGroups, name);
+      const remoteGroup = findGroup(remoteGroups, name);
+      const { strategy = 'random', hasOldName } = localGroup ?? remoteGroup ?? {};
+      const localMembers =
+        localGroup === undefined ? [] : [{ node: self.name, members: localGroup.members.length, usable: true }];
+      const remoteMembers = (remoteGroup?.nodes ?? []).map(({ node, members, usable }) => ({ node, members, usable }));
+      return {
+        name,
+        strategy: hasOldName === true ? legacyNameOf(strategy) : strategy,
+        members: [...localMembers, ...remoteMembers],
+        winner: isFreeStrategy(strategy) ? undefined : this.findNode(name, topic, undefined),
+      };
+    });
+  }
+
+  /** Chooses for one group, given its members on this node and on others, and records the result in `choices`. */
+  #chooseMember(
+    localGroup: RecipientGroup | undefined,
+    remoteGroup: RouteGroup | undefined,
+    criteria: Criteria,
+    choices: Choices,
+  ): void {
+    const { self, delivery } = this.#deps;
+    const node = this.#chooseNode(localGroup, remoteGroup, criteria);
+    if (node === self.name && localGroup !== undefined) {
+      choices.addLocal(delivery.chooseMember(localGroup, criteria.key));
+    } else if (node !== undefined && remoteGroup !== undefined) {
+      choices.addRemote(remoteGroup, node, this.#chooseLane(remoteGroup, node, criteria.key));
+    } else {
+      choices.dropped += 1;
+    }
+  }
+
+  #chooseNode(
+    localGroup: RecipientGroup | undefined,
+    remoteGroup: RouteGroup | undefined,
+    { key, excludedNodes }: Criteria,
+  ): string | undefined {
+    const { self, random } = this.#deps;
+    if (remoteGroup === undefined) return localGroup === undefined ? undefined : self.name;
+    const { strategy } = localGroup ?? remoteGroup;
+    const candidates: Candidate[] = localGroup === undefined ? [] : [localGroupToCandidate(localGroup, self)];
+    for (const member of remoteGroup.nodes) {
+      if (member.usable && excludedNodes?.has(member.node) !== true) candidates.push(nodeToCandidate(member));
+    }
+    // The members of a stopping node are chosen only if no other node has one.
+    if (candidates.length > 1 && localGroup?.members.every(isLeaving) === true) candidates.shift();
+    return candidates[chooseCandidate(strategy, candidates, key, random)]?.name;
+  }
+
+  /** Returns the lane of the `block` member that gets the event, or `undefined` if the node chooses the member itself. */
+  #chooseLane(group: RouteGroup, node: string, key: string): string | undefined {
+    const lanes = group.nodes.find((member) => member.node === node)?.lanes;
+    if (lanes === undefined || lanes.length === 0) return undefined;
+    const candidates = lanes.map(laneToCandidate);
+    return candidates[chooseCandidate(group.strategy, candidates, key, this.#deps.random)]?.name;
+  }
+}
+
+/** Checks whether an event has any group for which a member must be chosen. */
+export function hasGroupsToChoose(
+  localGroups: readonly RecipientGroup[],
+  route: Route | undefined,
+  { exceptGroups }: PublishOptions,
+): boolean {
+  const remoteGroups = route?.groups ?? noGroups;
+  if (exceptGroups === undefined) return localGroups.length + remoteGroups.length > 0;
+  for (const { name } of localGroups) if (!exceptGroups.includes(name)) return true;
+  for (const { name } of remoteGroups) if (!exceptGroups.includes(name)) return true;
+  return false;
+}
+
+/** The properties of an event that influence the choice of a member. */
+interface Criteria {
+  /** The string that the strategy `by-key` hashes. */
+  readonly key: string;
+  readonly excludedNodes: ReadonlySet<string> | undefined;
+}
+
+/** Collects the chosen members of one event. */
+class Choices implements ChosenMembers {
+  readonly local: Subscriber[] = [];
+  remote: { readonly byNode: Map<string, string[]>; readonly byLane: LaneWinner[] } | undefined;
+  groups = 0;
+  dropped = 0;
+
+  addLocal(member: Subscriber | undefined): void {
+    this.groups += 1;
+    if (member !== undefined) this.local.push(member);
+  }
+
+  addRemote({ name }: RouteGroup, node: string, lane: string | undefined): void {
+    this.remote ??= { byNode: new Map(), byLane: [] };
+    const { remote } = this;
+    if (lane !== undefined) remote.byLane.push({ node, lane, group: name });
+    else if (!addWinner(remote.byNode, node, name)) {
+      this.dropped += 1;
+      return;
+    }
+    this.groups += 1;
+  }
+}
+
+/** Represents all members of a group on this node as one candidate. */
+function localGroupToCandidate({ members }: RecipientGroup, { name, epoch }: NodeId): Candidate {
+  const order = members.reduce((min, member) => Math.min(min, member.order), Number.MAX_SAFE_INTEGER);
+  const inFlight = members.reduce((sum, member) => sum + member.inFlight, 0);
+  return { name, epoch, order, local: true, members: members.length, inFlight, isFull: members.every(isFull) };
+}
+
+function isLeaving(member: Subscriber): boolean {
+  return member.isLeaving;
+}
+
+function groupNames(localGroups: readonly RecipientGroup[], remoteGroups: readonly RouteGroup[]): ReadonlySet<string> {
+  const names = new Set<string>();
+  for (const { name } of localGroups) names.add(name);
+  for (const { name } of remoteGroups) names.add(name);
+  return names;
+}
+
+/** Index by name for long lists of groups. It never goes stale, because the lists of plans and routes are immutable. */
+const groupIndexes = new WeakMap<object, ReadonlyMap<string, number>>();
+
+/** Uses an index for long lists, because a linear search for each group would take quadratic time. */
+function findGroup<Group extends { readonly name: string }>(groups: readonly Group[], name: string): Group | undefined {
+  if (groups.length < 16) return groups.find((group) => group.name === name);
+  let indexByName = groupIndexes.get(groups);
+  if (indexByName === undefined) {
+    groupIndexes.set(groups, (indexByName = new Map(groups.map((group, at) => [group.name, at]))));
+  }
+  const index = indexByName.get(name);
+  return index === undefined ? undefined : groups[index];
+}
+
+const noGroups: readonly RouteGroup[] = [];
+
+const nobodyChosen: ChosenMembers = { local: [], remote: undefined, groups: 0, dropped: 0 };
