@@ -176,10 +176,16 @@ interface Criteria {
   readonly excludedNodes: ReadonlySet<string> | undefined;
 }
 
+interface MutableWinners extends Winners {
+  readonly byNode: Map<string, string[]>;
+  readonly byLane: LaneWinner[];
+  leastPending: Set<string> | undefined;
+}
+
 /** Collects the chosen members of one event. */
 class Choices implements ChosenMembers {
   readonly local: Subscriber[] = [];
-  remote: { readonly byNode: Map<string, string[]>; readonly byLane: LaneWinner[] } | undefined;
+  remote: MutableWinners | undefined;
   groups = 0;
   dropped = 0;
 
@@ -188,14 +194,15 @@ class Choices implements ChosenMembers {
     if (member !== undefined) this.local.push(member);
   }
 
-  addRemote({ name }: RouteGroup, node: string, lane: string | undefined): void {
-    this.remote ??= { byNode: new Map(), byLane: [] };
+  addRemote({ name, strategy }: RouteGroup, node: string, lane: string | undefined): void {
+    this.remote ??= { byNode: new Map(), byLane: [], leastPending: undefined };
     const { remote } = this;
     if (lane !== undefined) remote.byLane.push({ node, lane, group: name });
     else if (!addWinner(remote.byNode, node, name)) {
       this.dropped += 1;
       return;
     }
+    if (strategy === 'least-pending') (remote.leastPending ??= new Set()).add(name);
     this.groups += 1;
   }
 }

@@ -31,6 +31,8 @@ export class LocalDelivery {
   readonly #random: Random;
   /** Events that handlers have published during the current delivery, in order. */
   readonly #deferred = new BoundedQueue<DeferredDelivery>(deferredMax);
+  /** The members of each `least-pending` group, whatever their patterns. */
+  readonly #leastPendingGroups = new Map<string, Set<Subscriber>>();
   /** True while `deliver` is on the call stack. */
   #delivering = false;
 
@@ -50,10 +52,31 @@ export class LocalDelivery {
 
   add(subscriber: Subscriber): void {
     for (const pattern of subscriber.filter.patterns) this.#trie.add(pattern, subscriber);
+    const { group } = subscriber.options;
+    if (group?.strategy !== 'least-pending') return;
+    this.#leastPendingGroups.set(group.name, (this.#leastPendingGroups.get(group.name) ?? new Set()).add(subscriber));
   }
 
   remove(subscriber: Subscriber): void {
     for (const pattern of subscriber.filter.patterns) this.#trie.remove(pattern, subscriber);
+    const { group } = subscriber.options;
+    if (group === undefined) return;
+    const members = this.#leastPendingGroups.get(group.name);
+    if (members?.delete(subscriber) === true && members.size === 0) this.#leastPendingGroups.delete(group.name);
+  }
+
+  /**
+   * Counts the queued and running events of a `least-pending` group on this node, or only those of one `member`.
+   * Returns `undefined` if the group has another strategy, or no such member.
+   */
+  findLoad(group: string, member: Subscriber | undefined): number | undefined {
+    // This runs for each group of each event from another node, and most nodes have no such group.
+    const members = this.#leastPendingGroups.size === 0 ? undefined : this.#leastPendingGroups.get(group);
+    if (members === undefined) return undefined;
+    if (member !== undefined) return members.has(member) ? member.inFlight : undefined;
+    let load = 0;
+    for (const { inFlight } of members) load += inFlight;
+    return load;
   }
 
   /**

@@ -92,7 +92,7 @@ export interface RouteMember {
   /** Creation order of the node's oldest member: smaller is older. */
   readonly order: number;
   readonly members: number;
-  /** Number of unacknowledged events sent to the node. */
+  /** Number of events or requests that the members have not finished. Counted only for `least-pending`. */
   readonly inFlight: number;
   /** False while the node's link is down or the node is suspected. */
   readonly usable: boolean;
@@ -118,6 +118,8 @@ export interface Winners {
   /** Chosen groups by node; the node chooses the member. */
   readonly byNode: ReadonlyMap<string, readonly string[]>;
   readonly byLane: readonly LaneWinner[];
+  /** The chosen groups that have the strategy `least-pending`, whose events the lanes must count. */
+  readonly leastPending: ReadonlySet<string> | undefined;
 }
 
 /** A chosen lossless member. */

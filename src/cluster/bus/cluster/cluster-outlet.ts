@@ -253,7 +253,10 @@ export class ClusterOutlet implements Outlet {
       const peer = this.#peers.find(node);
       if (peer === undefined) continue;
       const chosenGroups = [group];
-      tally.count(copyOf(peer, chosenGroups), this.#offer(peer, peer.ownLanes.get(lane), event, chosenGroups));
+      const ownLane = peer.ownLanes.get(lane);
+      const isAccepted = this.#offer(peer, ownLane, event, chosenGroups);
+      if (isAccepted) countPending(ownLane, chosenGroups, message);
+      tally.count(copyOf(peer, chosenGroups), isAccepted);
     }
     this.#metrics.sent.add(tally.sent);
     this.#metrics.refused.add(tally.refusals);
@@ -265,10 +268,19 @@ export class ClusterOutlet implements Outlet {
   }
 
   sendRequest(responder: RemoteResponder, request: BusRequest, sink: ResponseSink): ResponseSource {
-    const link = this.#peers.find(responder.node)?.link;
-    if (link !== undefined) return sendRemoteRequest(link, this.#deps, request, sink);
-    sink.onEnd(new ClusterError('not-executed', `there is no link to ${responder.node} any more`));
-    return noResponses;
+    const peer = this.#peers.find(responder.node);
+    const link = peer?.link;
+    if (peer === undefined || link === undefined) {
+      sink.onEnd(new ClusterError('not-executed', `there is no link to ${responder.node} any more`));
+      return noResponses;
+    }
+    const counted = responder.groups.filter(
+      ({ name, strategy }) => strategy === 'least-pending' && request.groups.includes(name),
+    );
+    if (counted.length === 0) return sendRemoteRequest(link, this.#deps, request, sink);
+    return peer.pendingRequests.track(counted, sink, (tracked) =>
+      sendRemoteRequest(link, this.#deps, request, tracked),
+    );
   }
 
   subscribed(subscriber: Subscriber): void {
@@ -345,7 +357,9 @@ export class ClusterOutlet implements Outlet {
 
   #offerShared(peer: Peer, event: OutEvent | undefined, message: Outgoing, tally: SendTally): void {
     const chosenGroups = message.winners?.byNode.get(peer.id.name);
-    tally.count(copyOf(peer, chosenGroups), this.#offer(peer, peer.shared, event, chosenGroups));
+    const isAccepted = this.#offer(peer, peer.shared, event, chosenGroups);
+    if (isAccepted && chosenGroups !== undefined) countPending(peer.shared, chosenGroups, message);
+    tally.count(copyOf(peer, chosenGroups), isAccepted);
   }
 
   /**
@@ -561,6 +575,12 @@ class SendTally {
     const nodes = this.sent < 2 ? this.sent : new Set(this.#accepted.map(({ node }) => node)).size;
     return { nodes, dropped: this.refusals, accepted: this.#accepted, refused: this.#refused };
   }
+}
+
+/** Counts an event that a lane has just accepted as pending in its `least-pending` groups. */
+function countPending(lane: OutLane | undefined, chosenGroups: readonly string[], { winners }: Outgoing): void {
+  if (winners?.leastPending === undefined) return;
+  for (const group of chosenGroups) if (winners.leastPending.has(group)) lane?.countPending(group);
 }
 
 function copyOf(peer: Peer, chosenGroups: readonly string[] | undefined): EventCopy {

@@ -77,12 +77,13 @@ export class LaneAcceptor {
     if (replacedWindow !== undefined && !replacedWindow.finished) {
       this.#reportGap(peer, key, { from: replacedWindow.last + 1, to: undefined });
     }
-    const { clock, meter, deliverer } = this.#deps;
+    const { clock, core, meter, deliverer } = this.#deps;
     const host = {
       clock,
       slices: this.#slices,
       decodeAhead: (event: ReceivedEvent) => deliverer.decodeAhead(peer, losslessSubscriber, event),
       onEvent: (event: ReceivedEvent) => deliverer.deliver(peer, losslessSubscriber, event),
+      findLoad: (group: string) => core.delivery.findLoad(group, losslessSubscriber),
       onGap: (_: InLane, range: LostRange) => this.#reportGap(peer, key, range),
       onMalformed: () => this.#deps.onMalformed(peer),
       onError: (error: unknown) => this.#onError(peer, error),

@@ -7,6 +7,7 @@ import { HandledReports } from '../lanes/handled-reports.js';
 import type { InLane, PeerDictionary } from '../lanes/in-lane.js';
 import type { LaneHello } from '../lanes/lane-hello.js';
 import type { OutLane } from '../lanes/out-lane.js';
+import { PendingRequests } from './pending-requests.js';
 
 /**
  * The state that the bus keeps for another node: the lanes in both directions, and the subscriptions that the node has
@@ -34,6 +35,7 @@ export class Peer {
    * The peer's subscriptions and responders. It announces them as rows of a replicated table; the key is the row's key.
    */
   readonly interest: Map<string, PeerInterest> = new Map();
+  readonly pendingRequests: PendingRequests = new PendingRequests();
   /** The metadata that all of the peer's events without options share. */
   readonly plainMetadata: EventMetadata;
   /** The connection to the peer, or `undefined` while it is down. */

@@ -17,6 +17,7 @@ import type { CurrentGroupStrategy } from '../api.js';
 import { type Followers, isHistoryRecordTopic, namesHistoryTopics } from '../followers.js';
 import type { NumberedTopic } from '../lanes/event-encoder.js';
 import type { RemoteResponder, Route, RouteGroup, RouteLane, RouteMember } from '../outlet.js';
+import type { InterestKind } from './interest-writer.js';
 import type { Peer, PeerInterest } from './peer.js';
 import { emptyReceipt } from '../delivery-plan.js';
 
@@ -233,8 +234,12 @@ export class PeerMember implements RouteMember {
   readonly lanes: readonly RouteLane[];
   /** True if the strategy may choose any member, so that one lane with capacity is enough. */
   readonly #mayChooseAnyMember: boolean;
+  /** The name of the group, if its strategy is `least-pending`. */
+  readonly #countedGroup: string | undefined;
+  readonly #kind: InterestKind;
 
-  constructor(peer: Peer, { order, members, strategy }: GroupInterest, lanes: readonly RouteLane[] = noLanes) {
+  constructor(peer: Peer, kind: InterestKind, interest: GroupInterest, lanes: readonly RouteLane[] = noLanes) {
+    const { name, order, members, strategy } = interest;
     this.peer = peer;
     this.node = peer.id.name;
     this.epoch = peer.id.epoch;
@@ -242,10 +247,15 @@ export class PeerMember implements RouteMember {
     this.members = members;
     this.lanes = lanes;
     this.#mayChooseAnyMember = isFreeStrategy(strategy);
+    this.#countedGroup = strategy === 'least-pending' ? name : undefined;
+    this.#kind = kind;
   }
 
   get inFlight(): number {
-    if (this.lanes.length === 0) return this.peer.shared.inFlight;
+    const group = this.#countedGroup;
+    if (group === undefined) return 0;
+    if (this.#kind === 'requests') return this.peer.pendingRequests.countOf(group);
+    if (this.lanes.length === 0) return this.peer.shared.pendingOf(group);
     return this.lanes.reduce((sum, lane) => sum + lane.inFlight, 0);
   }
 
@@ -264,15 +274,17 @@ class MemberLane implements RouteLane {
   readonly key: string;
   readonly order: number;
   readonly #peer: Peer;
+  readonly #group: string;
 
-  constructor(peer: Peer, key: string) {
+  constructor(peer: Peer, key: string, group: string) {
+    this.#group = group;
     this.#peer = peer;
     this.key = key;
     this.order = Number(key);
   }
 
   get inFlight(): number {
-    return this.#peer.ownLanes.get(this.key)?.inFlight ?? 0;
+    return this.#peer.ownLanes.get(this.key)?.pendingOf(this.#group) ?? 0;
   }
 
   get hasCapacity(): boolean {
@@ -323,7 +335,7 @@ function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): P
     if (row.kind === 'lane') {
       const { peer, key, interest } = row;
       if (interest.group === undefined) lanes.push({ peer, key });
-      else memberLanes.push({ peer, group: interest.group, lane: new MemberLane(peer, key) });
+      else memberLanes.push({ peer, group: interest.group, lane: new MemberLane(peer, key, interest.group) });
     } else if (row.kind !== 'pattern') peers.add(row.peer);
     else {
       if (row.interest.plain > 0) peers.add(row.peer);
@@ -347,6 +359,7 @@ function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): P
         const peerLanes = memberLanes.filter((other) => other.peer === peer && other.group === name);
         return new PeerMember(
           peer,
+          'events',
           interest,
           peerLanes.map(({ lane }) => lane),
         );
@@ -393,7 +406,7 @@ function addMember(
 function addResponderGroup(groups: RouteGroup[], peer: Peer, group: GroupInterest): void {
   if (groups.some(({ name }) => name === group.name)) return;
   const { name, strategy } = group;
-  groups.push({ name, strategy, nodes: [new PeerMember(peer, group)] });
+  groups.push({ name, strategy, nodes: [new PeerMember(peer, 'requests', group)] });
 }
 
 /** The parsed patterns of a row; a malformed pattern matches nothing. */

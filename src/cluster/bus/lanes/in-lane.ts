@@ -14,6 +14,7 @@ import {
   plainHeadBytes,
   readEventHead,
   readFrame,
+  readGroupName,
   recordKind,
   writeNumberRecord,
   writeRecord,
@@ -28,6 +29,7 @@ import type { Stream, StreamSink } from '../../link/api.js';
 import { Barrier } from '../barrier.js';
 import type { HandledReports } from './handled-reports.js';
 import { laneDeliveryWeight } from './lane-load.js';
+import { LoadReporter } from './load-reporter.js';
 
 /** Decoding state that all incoming lanes of one peer share: the codec's definitions and the topics by id. */
 export interface PeerDictionary {
@@ -71,6 +73,11 @@ export interface InLaneHost {
    * done.
    */
   readonly onEvent: (event: ReceivedEvent) => Barrier | number;
+  /**
+   * Returns the number of queued and running events of the members that this lane feeds in a `least-pending` group, or
+   * `undefined` for any other group.
+   */
+  readonly findLoad: (group: string) => number | undefined;
   onGap(lane: InLane, missing: MissingRange): void;
   /** The peer sent a frame or record that violates the protocol. The link should be closed. */
   onMalformed(lane: InLane): void;
@@ -104,7 +111,7 @@ export interface InLaneHost {
  * Invariants:
  * - Events are delivered in order, and none is acknowledged before it is delivered.
  * - The first response is always the `resume` record.
- * - Buffered handler results are sent before the acknowledgement that covers their events.
+ * - Buffered handler results, and the load of groups, are sent before the acknowledgement that covers their events.
  * - Closing delivers all deferred events first. A closed lane never reopens.
  */
 export class InLane {
@@ -117,6 +124,7 @@ export class InLane {
   readonly #recordHandlers: RecordEffects;
   /** Deferred frames, in order of arrival. */
   readonly #deferred: OrderedTaskQueue;
+  readonly #loads: LoadReporter;
   #cancelAck: CancelTimer | undefined;
   #ackDueAt: MonotonicMs | undefined;
   /** True if the current frame must be acknowledged as soon as it is processed. */
@@ -134,7 +142,7 @@ export class InLane {
   #isAckWaiting = false;
   /** Response frames that wait for credit. */
   readonly #pendingResponses: Uint8Array[] = [];
-  /** Encoded `handled` records, buffered so that several share one frame. */
+  /** Encoded `handled` and `load` records, buffered so that several share one frame. */
   readonly #results = new ByteWriter(64);
   /** True while a flush of `#results` is scheduled for the end of the turn. */
   #isFlushScheduled = false;
@@ -146,6 +154,7 @@ export class InLane {
     this.#host = host;
     this.#deliveryBudget = new TurnBudget(host.clock, laneTurnDeliveriesMax);
     this.#deferred = new OrderedTaskQueue(host.slices);
+    this.#loads = new LoadReporter(host.findLoad);
     this.key = setup.key;
     this.window = setup.window;
     this.#stream = setup.stream;
@@ -305,7 +314,7 @@ export class InLane {
     }
     const isOverThreshold = this.window.unacknowledged >= ackEventsMax || this.#unackedBytes >= ackBytesMax;
     if (isOverThreshold || this.#ackNow) this.#sendAck();
-    else if (this.window.unacknowledged > 0) this.#ackLater();
+    else if (this.window.unacknowledged > 0) this.#ackWithin(this.#loads.pollDelayMs ?? ackDelayMs);
   }
 
   /**
@@ -394,6 +403,7 @@ export class InLane {
       this.#skip(number);
       return;
     }
+    if (event.won.length > 0) this.#loads.watch(event.won);
     if (event.won.length > 1) this.#chargeGroupDeliveries(event);
     const { confirm } = event.head;
     if (confirm > 0) this.#ackNow = true;
@@ -473,11 +483,16 @@ export class InLane {
     this.#results.reset();
   }
 
-  #ackLater(): void {
-    if (this.#cancelAck !== undefined) return;
+  /** Schedules an acknowledgement, unless one is due by then anyway. */
+  #ackWithin(delayMs: number): void {
+    // No timer has a longer delay than `ackDelayMs`, so the usual case need not read the clock.
+    if (this.#cancelAck !== undefined && delayMs >= ackDelayMs) return;
     const { clock } = this.#host;
-    this.#ackDueAt = after(clock.now(), ackDelayMs);
-    this.#cancelAck = clock.setTimer(this.#ackDueAt, () => this.#sendAck());
+    const dueAt = after(clock.now(), delayMs);
+    if (this.#cancelAck !== undefined && this.#ackDueAt !== undefined && this.#ackDueAt <= dueAt) return;
+    this.#cancelAck?.();
+    this.#ackDueAt = dueAt;
+    this.#cancelAck = clock.setTimer(dueAt, () => this.#sendAck());
   }
 
   #sendAck(): void {
@@ -487,8 +502,14 @@ export class InLane {
     this.#unackedBytes = 0;
     this.#isAckWaiting = this.#stream.credit === 0;
     if (!this.#isOpen || this.#isAckWaiting) return;
+    this.#loads.poll(this.#results);
+    const { pollDelayMs } = this.#loads;
+    if (pollDelayMs !== undefined) this.#ackWithin(pollDelayMs);
     const number = this.window.takeAck();
-    if (number === undefined) return;
+    if (number === undefined) {
+      this.#sendResults();
+      return;
+    }
     // Results go first. If one says that a group had no member here, the sender must see it before the acknowledgement,
     // which would confirm that event as delivered.
     this.#respond((frame) => {
@@ -578,7 +599,7 @@ function readChosenGroups(reader: ByteReader): readonly string[] {
   const count = reader.varint();
   if (count > receivingGroupsMax) reader.fail();
   const groups: string[] = [];
-  for (let index = 0; index < count && reader.ok; index += 1) groups.push(reader.text(512));
+  for (let index = 0; index < count && reader.ok; index += 1) groups.push(readGroupName(reader));
   return groups;
 }
 

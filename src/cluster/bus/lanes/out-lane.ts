@@ -1,6 +1,6 @@
 import { type ByteReader, retainedBytesMax } from '../../../base/bytes.js';
 import { after, type Clock } from '../../../base/clock.js';
-import { recordKind } from '../machine/bus-frame.js';
+import { readGroupName, recordKind } from '../machine/bus-frame.js';
 import { ackEventsMax } from '../machine/receive-window.js';
 import { SendWindow, type NumberRange, type SendWindowLimits } from '../machine/send-window.js';
 import type { Link, StreamFault } from '../../link/api.js';
@@ -10,6 +10,7 @@ import { LaneFrames } from './lane-frames.js';
 import { LaneLoad } from './lane-load.js';
 import { LaneStream, type LaneStreamOwner } from './lane-stream.js';
 import type { OutEvent } from './out-event.js';
+import { PendingEvents } from './pending-events.js';
 import { StuckWatch } from './stuck-watch.js';
 import { WrittenWatch } from './written-watch.js';
 
@@ -84,6 +85,7 @@ export class OutLane implements LaneStreamOwner {
   readonly #writtenWatch: WrittenWatch;
   /** Detects that the peer keeps aborting the channel at the same event. */
   readonly #stuckWatch = new StuckWatch();
+  readonly #pendingEvents = new PendingEvents();
   #phase: LanePhase = 'open';
   /** Identifies the window to the peer. Changes whenever sequence numbers restart. */
   #windowId: number;
@@ -121,6 +123,16 @@ export class OutLane implements LaneStreamOwner {
 
   get inFlight(): number {
     return this.#window.inFlight;
+  }
+
+  /** Number of events of a `least-pending` group that are on their way, or that the peer has not finished. */
+  pendingOf(group: string): number {
+    return this.#pendingEvents.countOf(group);
+  }
+
+  /** Counts the event that was accepted last as pending for a `least-pending` group. */
+  countPending(group: string): void {
+    this.#pendingEvents.add(this.#window.last, group);
   }
 
   get heldBytes(): number {
@@ -238,7 +250,7 @@ export class OutLane implements LaneStreamOwner {
   }
 
   /**
-   * Handles a response of the peer: `resume`, an acknowledgement, or the result of its handlers. Returns false if it is
+   * Handles a response of the peer: `resume`, an acknowledgement, a handler's result or a group's load. Returns false if it is
    * malformed.
    */
   onRecord(kind: number, reader: ByteReader): boolean {
@@ -251,12 +263,17 @@ export class OutLane implements LaneStreamOwner {
       if (reader.ok && this.#window.acknowledge(number)) {
         this.#confirms.delivered(number);
         this.#tenantCharges.settle(number);
+        this.#pendingEvents.acknowledge(number);
         if (this.#window.unsentCount > 0) this.#flushLater();
       }
     } else if (kind === recordKind.handled) {
       const number = reader.varint();
       const code = reader.u8();
       if (reader.ok && number <= this.#window.sent && this.#confirms.handled(number, code)) this.#host.onRefused(this);
+    } else if (kind === recordKind.load) {
+      const load = reader.varint();
+      const group = readGroupName(reader);
+      if (reader.ok) this.#pendingEvents.setLoad(group, load);
     }
     return reader.ok;
   }
@@ -319,6 +336,8 @@ export class OutLane implements LaneStreamOwner {
     // resent. Only the acknowledgement of a later event would cover those, and until then their tenants could stay
     // paused.
     this.#tenantCharges.settle(this.#window.sent);
+    this.#pendingEvents.acknowledge(this.#window.sent);
+    this.#pendingEvents.forgetLoads();
     if (isWindowKnown) {
       const uncertainRange = this.#window.resume(received);
       this.#confirms.delivered(this.#window.acked);
@@ -372,6 +391,7 @@ export class OutLane implements LaneStreamOwner {
     const { unknown, unsent } = this.#window.abandon();
     // Release the tenants' charges for all events.
     this.#tenantCharges.settle(Infinity);
+    this.#pendingEvents.acknowledge(Infinity);
     const neverSent = new Set(unsent.map((event) => event.confirm));
     this.#frames.lastAnnounced = 0;
     if (unknown !== undefined) this.#host.onUnknown(this, unknown);

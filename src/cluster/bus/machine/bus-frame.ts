@@ -27,6 +27,7 @@ import { headersBytesMax, headersMax, topicLengthMax, wireVersionMin } from '../
  *     resume      known u8, received varint           always the first record
  *     ack         number varint                       acknowledges everything up to this number
  *     handled     number varint, code u8              `handledCode` of a confirmed event, or of one that a group lost
+ *     load        count varint, group text            queued and running events of a `least-pending` group's members
  */
 export const recordKind = {
   base: 1,
@@ -38,6 +39,7 @@ export const recordKind = {
   resume: 7,
   ack: 8,
   handled: 9,
+  load: 10,
 } as const;
 
 /** The result of an event, as its receiver reports it. */
@@ -80,6 +82,20 @@ export function writeRecord(writer: ByteWriter, kind: number, body: Uint8Array):
   writer.block(body);
 }
 
+/** Writes the number of events that this node's members of a group have queued or running. */
+export function writeLoadRecord(writer: ByteWriter, group: string, load: number): void {
+  writer.u8(recordKind.load);
+  const bodyStart = writer.beginBlock();
+  writer.varint(load);
+  writer.text(group);
+  writer.endBlock(bodyStart);
+}
+
+/** Reads the name of a group. */
+export function readGroupName(reader: ByteReader): string {
+  return reader.text(groupNameBytesMax);
+}
+
 /**
  * Reads a frame record by record. Returns false at the first malformed record. Unknown kinds are skipped and counted.
  */
@@ -103,7 +119,7 @@ export function readFrame(bytes: Uint8Array, start: number, end: number, handler
     }
     at = bodyStart + length;
     if (at > frameEnd) return false;
-    if (kind === 0 || kind > recordKind.handled) handlers.unknown(kind);
+    if (kind === 0 || kind > recordKind.load) handlers.unknown(kind);
     else if (!handlers.record(kind, bytes, bodyStart, at)) return false;
   }
   return true;
@@ -218,6 +234,9 @@ export function readHeaders(reader: ByteReader): Readonly<Record<string, string>
 }
 
 const noNames: readonly string[] = [];
+
+/** A name has at most 128 UTF-16 code units. */
+const groupNameBytesMax = 512;
 
 const flagHeaders = 1;
 const flagKey = 2;

@@ -51,9 +51,7 @@ export class SendWindow<T> {
     return this.#acked;
   }
 
-  /**
-   * Number of events that have a sequence number and are not acknowledged. The strategy `least-pending` compares it.
-   */
+  /** Number of events that have a sequence number and are not acknowledged. */
   get inFlight(): number {
     return this.#last - this.#acked;
   }

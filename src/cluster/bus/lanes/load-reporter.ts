@@ -1,0 +1,59 @@
+import type { ByteWriter } from '../../../base/bytes.js';
+import { writeLoadRecord } from '../machine/bus-frame.js';
+import { ackDelayMs } from '../machine/receive-window.js';
+
+/**
+ * Reports to one publisher how busy this node's members of its `least-pending` groups are. An acknowledgement only says
+ * that an event has arrived, so a member whose handlers never finish would otherwise look idle.
+ *
+ * The *load* of a group is the number of events that its members have queued or running, whoever published them. A
+ * group is watched from the arrival of one of its events until its load is reported as zero. The lane polls the load
+ * whenever it acknowledges, so that finishing a handler costs nothing. `PendingEvents` is the publisher's side.
+ */
+export class LoadReporter {
+  readonly #findLoad: (group: string) => number | undefined;
+  /** The last reported load of each watched group. */
+  readonly #reported = new Map<string, number>();
+  #pollDelayMs = pollDelayMinMs;
+
+  /** `findLoad` returns `undefined` for a group that has another strategy, or no member on this node. */
+  constructor(findLoad: (group: string) => number | undefined) {
+    this.#findLoad = findLoad;
+  }
+
+  /** Time until the next poll, or `undefined` if no group is watched. It grows while nothing changes. */
+  get pollDelayMs(): number | undefined {
+    return this.#reported.size === 0 ? undefined : this.#pollDelayMs;
+  }
+
+  /** Called with the groups for which an event has arrived. */
+  watch(groups: readonly string[]): void {
+    for (const group of groups) {
+      if (this.#reported.size > 0 && this.#reported.has(group)) this.#pollDelayMs = pollDelayMinMs;
+      else if (this.#findLoad(group) !== undefined) {
+        this.#reported.set(group, 0);
+        this.#pollDelayMs = pollDelayMinMs;
+      }
+    }
+  }
+
+  /** Writes a record for each load that has changed since its last report. */
+  poll(records: ByteWriter): void {
+    if (this.#reported.size === 0) return;
+    this.#pollDelayMs = Math.min(2 * this.#pollDelayMs, ackDelayMs);
+    for (const [group, reported] of this.#reported) {
+      const load = this.#findLoad(group) ?? 0;
+      if (load === 0) this.#reported.delete(group);
+      else this.#reported.set(group, load);
+      if (load === reported) continue;
+      writeLoadRecord(records, group, load);
+      this.#pollDelayMs = pollDelayMinMs;
+    }
+  }
+}
+
+/**
+ * Delay of the report after an event or a change. Until then the publisher counts an event as pending even if it is
+ * finished. A shorter delay would cost more frames.
+ */
+const pollDelayMinMs = 5;

@@ -1,0 +1,110 @@
+import assert from 'node:assert/strict';
+import { sleep } from '../../../src/base/time/waiting.js';
+import type { BusSubscription, EventHandler, SubscribeOptions } from '../../../src/cluster/bus/api.js';
+import { TestCluster } from './three-nodes.js';
+
+const group = { name: 'mail', strategy: 'least-pending' } as const;
+const idle = (): void => undefined;
+const stuck = (): Promise<never> => new Promise(() => undefined);
+
+describe('bus/a least-pending group', () => {
+  let cluster: TestCluster;
+  beforeEach(async () => {
+    cluster = new TestCluster();
+    await cluster.add('a', 'b', 'c', 'd');
+  });
+  afterEach(() => cluster.stop());
+
+  async function join(node: string, handler: EventHandler, options: SubscribeOptions = {}): Promise<BusSubscription> {
+    const member = cluster.bus(node).subscribe('/mail', handler, { group, ...options });
+    await cluster.sim.settle(member.ready({ scope: 'cluster' }), 1000);
+    return member;
+  }
+
+  /** Publishes four events every 20 ms. */
+  async function publish(node: string, count: number, alongside: () => void = idle): Promise<void> {
+    for (let sent = 0; sent < count; sent += 4) {
+      alongside();
+      assert.equal(cluster.bus(node).publishMany('/mail', [1, 2, 3, 4]).dropped, 0);
+      await cluster.sim.runAsync(20);
+    }
+    await cluster.sim.runAsync(200);
+  }
+
+  for (const overflow of ['drop-oldest', 'block'] as const) {
+    for (const [stuckNode, idleNode] of ['bc', 'ab', 'ba', 'bb', 'aa']) {
+      it(`avoids a stuck member on ${stuckNode} for an idle one on ${idleNode} (${overflow})`, async () => {
+        const bad = await join(stuckNode ?? '', stuck, { overflow });
+        const good = await join(idleNode ?? '', idle, { overflow });
+        await publish('a', 200);
+        assert.ok(bad.stats.received <= 4, `the stuck member got ${bad.stats.received}`);
+        assert.equal(good.stats.handled, 200 - bad.stats.received);
+      });
+    }
+  }
+
+  it('gives a slow member no more than it can finish', async () => {
+    const slow = await join('b', () => sleep(cluster.sim, 100), { concurrencyMax: 1 });
+    await join('c', () => sleep(cluster.sim, 2), { concurrencyMax: 1 });
+    await publish('a', 400);
+    assert.ok(slow.stats.handled >= 15, `the slow member handled ${slow.stats.handled}`);
+    assert.ok(slow.stats.queued <= 4, `${slow.stats.queued} events wait for the slow member`);
+  });
+
+  it('counts the events of other publishers', async () => {
+    const bad = await join('b', stuck);
+    await publish('d', 100);
+    await join('c', () => sleep(cluster.sim, 200));
+    await publish('a', 200);
+    assert.ok(bad.stats.received <= 104, `the stuck member got ${bad.stats.received}`);
+  });
+
+  it('does not count events for other subscriptions of a node', async () => {
+    const bad = await join('b', stuck);
+    await join('c', idle);
+    await cluster.sim.settle(cluster.bus('c').subscribe('/other', idle).ready({ scope: 'cluster' }), 1000);
+    await publish('a', 200, () => void cluster.bus('a').publishMany('/other', Array.from({ length: 50 })));
+    assert.ok(bad.stats.received <= 4, `the stuck member got ${bad.stats.received}`);
+  });
+
+  for (const how of ['finishes', 'is replaced', 'finishes while the link is down'] as const) {
+    it(`uses a node again when its stuck member ${how}`, async () => {
+      let release = idle;
+      const gate = new Promise<void>((resolve) => (release = resolve));
+      let member = await join('b', () => gate);
+      await publish('a', 40);
+      await join('c', idle);
+      if (how === 'finishes while the link is down') cluster.hub.cut('a', 'b');
+      if (how === 'is replaced') {
+        member.stop();
+        member = await join('b', idle);
+      } else release();
+      await cluster.sim.runAsync(200);
+      if (how === 'finishes while the link is down') cluster.hub.heal('a', 'b');
+      await cluster.sim.runAsync(1000);
+      const before = member.stats.received;
+      await publish('a', 40);
+      assert.equal(member.stats.received - before, 20);
+    });
+  }
+
+  it('avoids a responder whose requests stay open, until they are cancelled', async () => {
+    let stuckRequests = 0;
+    const onStuck = (): Promise<never> => {
+      stuckRequests += 1;
+      return stuck();
+    };
+    for (const [node, handler] of [['b', onStuck] as const, ['c', () => 'ok'] as const]) {
+      await cluster.sim.settle(cluster.bus(node).respond('/ask', handler, { group }).ready({ scope: 'cluster' }), 1000);
+    }
+    for (const round of [1, 2]) {
+      const requests: Promise<unknown>[] = [];
+      for (let index = 0; index < 30; index += 1) {
+        requests.push(Promise.allSettled([cluster.bus('a').request('/ask', index, { timeoutMs: 2000 })]));
+        await cluster.sim.runAsync(20);
+      }
+      await cluster.sim.settle(Promise.all(requests), 3000);
+      assert.equal(stuckRequests, round);
+    }
+  });
+});
