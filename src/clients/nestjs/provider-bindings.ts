@@ -5,6 +5,7 @@ import type { ServiceRegistration } from '../../cluster/rpc/rpc-manager.js';
 import { ClusterError } from '../../base/errors.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
+import { burstQueueMax } from './burst-queue.js';
 import { type Binding, bindingsOf } from './decorators.js';
 import type { Enhancers, Handler, Target } from './enhancers.js';
 import { OpenRequests } from './open-requests.js';
@@ -125,12 +126,6 @@ export class ProviderBindings {
     return target.form === 'event' && !expectsQueueing && this.#enhancers.isEnhanced(target);
   }
 }
-
-/**
- * Queue size that absorbs a burst such as a batch import. It stays bounded, because it also applies to a slow method
- * that returns a promise without being `async`, whose queue must not fill the heap.
- */
-const burstQueueMax = 100_000;
 
 function methodOf(instance: object, name: string | symbol): Handler {
   const method: Handler | undefined = Reflect.get(instance, name);

@@ -1,6 +1,7 @@
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices';
 import { ClusterError } from '../../base/errors.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
+import { EmitQueue } from './emit-queue.js';
 import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';
 
 /** Options of `ScalebusClient`. */
@@ -15,6 +16,7 @@ export interface ScalebusClientOptions {
 export class ScalebusClient extends ClientProxy {
   readonly #node: ClusterNode;
   readonly #timeoutMs: number;
+  readonly #emits = new EmitQueue();
 
   constructor({ node, timeoutMs = 30_000 }: ScalebusClientOptions) {
     super();
@@ -53,7 +55,11 @@ export class ScalebusClient extends ClientProxy {
   protected dispatchEvent<T>(packet: ReadPacket): Promise<T>;
   protected async dispatchEvent({ pattern, data }: ReadPacket): Promise<unknown> {
     const topic = patternToTopic(this.normalizePattern(pattern));
-    const report = await this.#node.bus.publishConfirmed(topic, toJsonData(data), { level: 'delivered' });
+    // The value is converted now, because the program may change it while the event waits.
+    const json = data === undefined ? undefined : JSON.stringify(data);
+    const report = await this.#emits.run(json?.length ?? 0, () =>
+      this.#node.bus.publishConfirmed(topic, json === undefined ? undefined : JSON.parse(json), { level: 'delivered' }),
+    );
     // `missing` lists the subscribing nodes that have not confirmed the delivery.
     if (report.missing.length === 0) return report;
     const nodes = report.missing.map(({ node, why }) => `${node} (${why})`).join(', ');

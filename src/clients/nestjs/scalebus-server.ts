@@ -5,6 +5,7 @@ import { withOverflow } from '../../cluster/rpc/sources.js';
 import { ClusterError } from '../../base/errors.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
+import { burstQueueMax } from './burst-queue.js';
 import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';
 
 /** Options of `ScalebusServer`. */
@@ -13,6 +14,12 @@ export interface ScalebusServerOptions {
   readonly node: ClusterNode;
   /** Servers with the same group share events: one of them gets each event. @defaultValue every server gets every event */
   readonly group?: string;
+  /**
+   * Maximum number of events that wait for the handler of one pattern, from 1 to 10,000,000. Beyond it, the oldest are
+   * dropped and the node logs a warning.
+   * @defaultValue 100000
+   */
+  readonly queueMax?: number;
 }
 
 /**
@@ -61,11 +68,12 @@ export class ScalebusServer extends Server implements CustomTransportStrategy {
   }
 
   #subscribe(pattern: string, handler: MessageHandler): void {
-    const { node, group } = this.#options;
+    const { node, group, queueMax = burstQueueMax } = this.#options;
     const topic = patternToTopic(pattern);
     // Each pattern has its own group, so that two handlers with overlapping patterns both get an event.
     const groupName = `${group}.${patternToContract(pattern).name}`;
-    const options: SubscribeOptions = group === undefined ? {} : { group: { name: groupName, strategy: 'random' } };
+    const options: SubscribeOptions =
+      group === undefined ? { queueMax } : { queueMax, group: { name: groupName, strategy: 'random' } };
     let isClosed = false;
     const stopIfDone = (): void => {
       if (isClosed && subscription.stats.queued === 0) subscription.stop();

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { isDeepStrictEqual } from 'node:util';
 import { Controller, type INestMicroservice, ParseIntPipe } from '@nestjs/common';
 import { Ctx, EventPattern, MessagePattern, Payload, RpcException } from '@nestjs/microservices';
 import { finalize, lastValueFrom, NEVER, type Observable, range, toArray } from 'rxjs';
@@ -66,7 +67,7 @@ describe('the NestJS transport', () => {
     client = new ScalebusClient({ node: cluster.node('client') });
   });
 
-  async function serve(name: string, options: { group?: string } = {}): Promise<INestMicroservice> {
+  async function serve(name: string, options: { group?: string; queueMax?: number } = {}): Promise<INestMicroservice> {
     const strategy = new ScalebusServer({ node: cluster.node(name), ...options });
     const app = await NestFactory.createMicroservice(
       { module: Object, controllers: [Orders] },
@@ -163,6 +164,35 @@ describe('the NestJS transport', () => {
     const app = await NestFactory.createApplicationContext(root, { logger: false });
     await serve('two');
     assert.deepEqual(await all(app.get<ScalebusClient>('MATH').send('who', 1)), ['one']);
+  });
+
+  for (const [count, textLength] of [
+    [3000, 0],
+    [20_000, 0],
+    [100, 200_000],
+  ] as const) {
+    it(`delivers a burst of ${count} events with ${textLength} characters, in order @slow`, async () => {
+      const { seen } = (await serve('one')).get(Orders);
+      const text = 'x'.repeat(textLength);
+      const ids = Array.from({ length: count }, (_, id) => id);
+      await cluster.settle(Promise.all(ids.map((id) => lastValueFrom(client.emit('order created', { id, text })))));
+      await cluster.pass(100);
+      assert.equal(seen.length, count);
+      // A failing `deepEqual` would need gigabytes to show the difference.
+      assert.ok(seen.every((order, id) => isDeepStrictEqual(order, { id, text })));
+    });
+  }
+
+  it('drops the oldest waiting events beyond queueMax', async () => {
+    const orders = (await serve('one', { queueMax: 2 })).get(Orders);
+    let open = (): void => undefined;
+    orders.gate = new Promise((resolve) => (open = resolve));
+    await cluster.settle(
+      Promise.all(Array.from({ length: 300 }, (_, id) => lastValueFrom(client.emit('order created', id)))),
+    );
+    open();
+    await cluster.pass(100);
+    assert.deepEqual(orders.seen.slice(255), [255, 298, 299]);
   });
 
   it('shares events in a group', async () => {
