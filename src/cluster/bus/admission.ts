@@ -1,8 +1,10 @@
 import { ClusterError } from '../../base/errors.js';
+import type { WarningLog } from '../../base/warning-log.js';
 import type { CurrentGroupStrategy, OnlyValues, SubscribeOptions } from './api.js';
 import { LocalGroups } from './local-groups.js';
 import { assertAllowed, type BusHooks } from './hooks.js';
 import type { Outlet } from './outlet.js';
+import { findPatternHint } from './pattern-hint.js';
 import {
   assertAnnounceable,
   hasOwnLane,
@@ -46,7 +48,7 @@ export class Admission {
    */
   admit(action: AdmissionAction, patterns: string | readonly string[], options: SubscribeOptions): Admitted {
     const resolved = resolveSubscribeOptions(options);
-    const filter = this.admitUpdate(action, patterns, options.only);
+    const filter = this.admitUpdate(action, patterns, options.only, resolved);
     this.assertCanAnnounce(resolved, filter);
     const needsLane = action === 'subscribe' && hasLane(resolved);
     if (needsLane) this.#assertLaneFree();
@@ -62,10 +64,16 @@ export class Admission {
     action: AdmissionAction,
     patterns: string | readonly string[],
     only: OnlyValues | undefined,
+    { isBuiltIn }: ResolvedSubscribeOptions,
   ): SubscriptionFilter {
-    const { hooks, self } = this.#deps;
+    const { hooks, self, warnings } = this.#deps;
     const filter = createSubscriptionFilter(patterns, only);
-    for (const { text } of filter.patterns) assertAllowed(hooks, { action, topic: text, node: self });
+    for (const { text } of filter.patterns) {
+      assertAllowed(hooks, { action, topic: text, node: self });
+      // Built-in features subscribe on behalf of clients, whose patterns are not the operator's to correct.
+      const hint = isBuiltIn === true ? undefined : findPatternHint(text);
+      if (hint !== undefined) warnings.warn(hint, action, { pattern: text });
+    }
     return filter;
   }
 
@@ -105,6 +113,7 @@ export interface AdmissionDeps {
   /** This node's name. */
   readonly self: string;
   readonly hooks: BusHooks;
+  readonly warnings: WarningLog;
   /** The connection of the bus to other nodes. `undefined` in a bus without a cluster. */
   readonly outlet: Outlet | undefined;
 }

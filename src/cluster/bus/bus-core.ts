@@ -5,10 +5,12 @@ import { thrownToFields } from '../../base/handler-bugs.js';
 import { ClusterError } from '../../base/errors.js';
 import { LimitedLog } from '../../base/limited-log.js';
 import { Listeners, type Unlisten } from '../../base/listeners.js';
+import { silentLogger } from '../../base/logger.js';
 import { checkFunction, checkNumber, checkOptionNames } from '../../base/option-checks.js';
 import { isThenable } from '../../base/thenable.js';
 import { TimerWheel } from '../../base/time/timer-wheel.js';
 import { drawUnit } from '../../base/random.js';
+import { WarningLog } from '../../base/warning-log.js';
 import type {
   BusEvent,
   BusFault,
@@ -146,7 +148,8 @@ export class BusCore implements EventBus {
       isObserved: () => inspectsEveryPublish || this.#stopped || (this.tracing ?? this.#onPublished) !== undefined,
     });
     this.#outlet = makeOutlet?.(this);
-    this.#admission = new Admission({ self: deps.self.name, hooks: this.#hooks, outlet: this.#outlet });
+    const warnings = new WarningLog(deps.clock, deps.logger ?? silentLogger);
+    this.#admission = new Admission({ self: deps.self.name, hooks: this.#hooks, outlet: this.#outlet, warnings });
     this.#capacity = new SourceCapacity(this.delivery, this.#outlet);
     const shared = { ...deps, delivery: this.delivery, outlet: this.#outlet, hooks: this.#hooks };
     this.#election = new GroupElection(shared);
@@ -552,7 +555,7 @@ export class BusCore implements EventBus {
 
   #updateSubscriber(subscriber: Subscriber, patterns: string | readonly string[], only?: OnlyValues): void {
     const before = subscriber.filter;
-    const filter = this.#admission.admitUpdate('subscribe', patterns, only);
+    const filter = this.#admission.admitUpdate('subscribe', patterns, only, subscriber.options);
     this.#admission.assertCanAnnounce(subscriber.options, filter);
     this.delivery.update(subscriber, filter);
     this.audience.revision += 1;
@@ -563,7 +566,7 @@ export class BusCore implements EventBus {
 
   #updateResponder(responder: Responder, patterns: string | readonly string[], only?: OnlyValues): void {
     const before = responder.filter;
-    this.requests.update(responder, this.#admission.admitUpdate('respond', patterns, only));
+    this.requests.update(responder, this.#admission.admitUpdate('respond', patterns, only, responder.options));
     if (responder.options.broker) this.#outlet?.announceResponder(responder, before);
   }
 

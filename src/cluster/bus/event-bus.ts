@@ -149,7 +149,7 @@ export interface EventBusDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly self: NodeId;
-  /** Logs errors that `onFault` listeners throw. @defaultValue none */
+  /** Logs warnings, and errors that `onFault` listeners throw. @defaultValue none */
   readonly logger?: Logger;
   /** Counts dropped events. @defaultValue none */
   readonly metrics?: Metrics;
