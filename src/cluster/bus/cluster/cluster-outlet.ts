@@ -23,6 +23,7 @@ import { type InterestKind, InterestWriter, type InterestOwner } from './interes
 import { LaneAcceptor } from './lane-acceptor.js';
 import type { OutEvent } from '../lanes/out-event.js';
 import type { OutLane } from '../lanes/out-lane.js';
+import { RunBuilder } from '../lanes/run-builder.js';
 import { type ResponseSink, type ResponseSource, noResponses, type BusRequest } from '../responses.js';
 import type { EventCopy, Outgoing, Outlet, RemoteResponder, Route, SendResult } from '../outlet.js';
 import type { ExplainedNode } from '../explain.js';
@@ -73,6 +74,7 @@ export class ClusterOutlet implements Outlet {
   readonly #peers: PeerDirectory;
   readonly #acceptor: LaneAcceptor;
   readonly #encoder: EventEncoder;
+  readonly #runs = new RunBuilder();
   readonly #metrics: BusMetrics;
   readonly #errorLog: WarningLog;
   /** One-time callbacks of `whenCapacity`. */
@@ -100,6 +102,7 @@ export class ClusterOutlet implements Outlet {
       options,
       lanes: {
         clock,
+        runs: this.#runs,
         onUnknown: (lane, range) => this.#onDeliveryUnknown(lane, range),
         onUnsent: (lane, count) => this.#onUnsent(lane, count),
         onRefused: (lane) => this.#onNoGroupMember(lane),
@@ -224,7 +227,8 @@ export class ClusterOutlet implements Outlet {
       return 0;
     }
     let nodes = 0;
-    for (const peer of peerRoute.peers) if (this.#offer(peer, peer.shared, event)) nodes += 1;
+    if (this.#runs.append(peerRoute.peers, event)) nodes = peerRoute.peers.length;
+    else for (const peer of peerRoute.peers) if (this.#offer(peer, peer.shared, event)) nodes += 1;
     releaseEncoded(event);
     this.#metrics.sent.add(nodes);
     if (nodes < peerRoute.peers.length) this.#metrics.refused.add(peerRoute.peers.length - nodes);
@@ -330,10 +334,14 @@ export class ClusterOutlet implements Outlet {
   }
 
   explain(topic: string): readonly ExplainedNode[] {
+    // The counters of the lanes must include the latest events.
+    this.#runs.close();
     return explainInterests(this.#peers.routes.find(topic).wants);
   }
 
   links(): readonly BusLinkInfo[] {
+    // The counters of the lanes must include the latest events.
+    this.#runs.close();
     return this.peers().map(peerToLinkInfo);
   }
 

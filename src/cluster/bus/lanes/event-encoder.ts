@@ -43,9 +43,10 @@ export class EventEncoder {
   encodePlain(topic: string, numbered: NumberedTopic, value: unknown, withBasic: boolean): OutEvent {
     if (numbered.number === 0) numbered.number = this.#topicIds.number(topic);
     const event = this.#encodePlainWith(this.#valueEncoder, topic, numbered.number, value);
-    return withBasic
-      ? { ...event, basic: this.#encodePlainWith(this.#basicValueEncoder, topic, numbered.number, value) }
-      : event;
+    if (withBasic)
+      return { ...event, basic: this.#encodePlainWith(this.#basicValueEncoder, topic, numbered.number, value) };
+    if (event.rest === undefined) event.route = numbered;
+    return event;
   }
 
   /** Encodes any event. Throws `invalid-value` and `too-large`. */
@@ -129,6 +130,8 @@ function beginEvent(
     start,
     bodyStart,
     end: bodyStart,
+    count: 1,
+    route: undefined,
     rest: undefined,
     topic,
     topicId,

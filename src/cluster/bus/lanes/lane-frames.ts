@@ -74,10 +74,12 @@ export class LaneFrames {
     if (event === undefined && this.lastAnnounced >= window.last) return false;
     beginFrame(frameWriter, this.wireVersion);
     let bytes = 0;
-    for (let events = 0; event !== undefined && events < this.#batchMax; events += 1) {
+    let events = 0;
+    while (event !== undefined) {
       bytes += event.end - event.start + (event.rest?.length ?? 0);
-      if (events > 0 && bytes > frameBytesTarget) break;
+      if (events > 0 && (bytes > frameBytesTarget || events + event.count > this.#batchMax)) break;
       this.#writeEvent(event, window.nextNumber, events === 0);
+      events += event.count;
       window.advance();
       event = window.peek();
     }
@@ -106,7 +108,7 @@ export class LaneFrames {
       if (pendingRecords.length <= retainedBytesMax) pendingRecords.write();
     }
     if (event.rest !== undefined) pendingRecords.add(event.rest, 0, event.rest.length);
-    this.lastAnnounced = number;
+    this.lastAnnounced = number + event.count - 1;
   }
 
   /** The topic id 0 means that the event carries its topic as a string, and needs no topic record. */

@@ -7,6 +7,8 @@ import type { BodyChunk } from './body-slab.js';
 /**
  * An encoded event that is queued on one *lane*, the channel that carries events to a peer. Its encoded form, the
  * *record*, is `bytes` from `start` to `end`. An event is encoded only once, so all lanes share these bytes.
+ *
+ * Later events of a burst can be appended to it, which makes it a *run* of `count` records. See `RunBuilder`.
  */
 export interface OutEvent {
   /** The reference-counted memory behind `bytes`. It may be reused once nobody holds it. */
@@ -15,7 +17,11 @@ export interface OutEvent {
   readonly start: number;
   /** Offset of the record body, after the kind and the length. */
   readonly bodyStart: number;
-  readonly end: number;
+  end: number;
+  /** Number of records from `start` to `end`. */
+  count: number;
+  /** The route on whose lanes the event is queued, if it has no options and may therefore begin a run. */
+  route: object | undefined;
   /** A large value that was already encoded, and is not copied into `bytes`. It continues the record after `end`. */
   readonly rest: Uint8Array | undefined;
   readonly topic: string;
@@ -27,7 +33,7 @@ export interface OutEvent {
    */
   readonly encoder: LaneEncoder;
   /** Number of the encoder's definitions that the peer must have to decode the value. */
-  readonly definitions: number;
+  definitions: number;
   /** Encoding of the same event for peers with an older release, if there are any. */
   readonly basic: OutEvent | undefined;
   /** Groups for which the publisher chose the receiving node. */

@@ -11,12 +11,15 @@ import { LaneLoad } from './lane-load.js';
 import { LaneStream, type LaneStreamOwner } from './lane-stream.js';
 import type { OutEvent } from './out-event.js';
 import { PendingEvents } from './pending-events.js';
+import type { RunBuilder } from './run-builder.js';
 import { StuckWatch } from './stuck-watch.js';
 import { WrittenWatch } from './written-watch.js';
 
 /** Services and callbacks that the bus provides to its outgoing lanes. */
 export interface OutLaneHost {
   readonly clock: Clock;
+  /** Holds the latest events of a burst, which the lane must take over before it uses its window. */
+  readonly runs: Pick<RunBuilder, 'close'>;
   /** Reports sent events that may or may not have arrived. */
   onUnknown(lane: OutLane, range: NumberRange): void;
   /** Reports accepted events that were certainly never sent. */
@@ -68,7 +71,7 @@ type LanePhase = 'open' | 'closing' | 'finished' | 'retired';
  * - An event is never delivered twice. If its fate is uncertain, it is reported through `onUnknown` instead of being
  *   resent.
  * - An event dropped by a full window still consumes a sequence number, so the receiver sees a gap.
- * - Each event in the window holds a reference to its memory chunk.
+ * - Each event or run in the window holds a reference to its memory chunk.
  */
 export class OutLane implements LaneStreamOwner {
   readonly node: string;
@@ -169,17 +172,18 @@ export class OutLane implements LaneStreamOwner {
    * that the receiver notices the gap.
    */
   accept(event: OutEvent): boolean {
+    this.#host.runs.close();
     const isClosed = this.#phase !== 'open' || (event.confirm !== undefined && this.#confirms.isFull);
-    const number = isClosed ? undefined : this.#window.accept(event, this.#retainedBytesOf(event));
+    const number = isClosed ? undefined : this.#window.accept(event, this.#retainedBytesOf(event), event.count);
     if (number !== undefined) event.chunk.hold();
     // With `later`, the publisher decides when to flush, so that it can batch events.
     if (event.later !== undefined) event.later(this.#requestFlush);
     else if (!this.#isFlushScheduled) this.#flushLater();
     if (number === undefined) {
-      this.dropped += 1;
+      this.dropped += event.count;
       return false;
     }
-    this.accepted += 1;
+    this.accepted += event.count;
     if (event.won !== undefined) this.#tenantCharges.add(number, event.topic, event.won.length, this.#link);
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
     this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
@@ -188,16 +192,33 @@ export class OutLane implements LaneStreamOwner {
     return true;
   }
 
+  /** Returns the event that was accepted last, if it is unsent and the lane accepts more. It may begin a run. */
+  findNewestUnsent(): OutEvent | undefined {
+    return this.#phase === 'open' ? this.#window.findNewestUnsent() : undefined;
+  }
+
+  /** Number of events that may be appended to the result of `findNewestUnsent`. */
+  countRoomInNewest(): number {
+    return this.#window.countRoomInNewest(eventOverheadBytes);
+  }
+
+  /** Accepts `count` events, of `bytes` together, that were appended to the result of `findNewestUnsent`. */
+  extendNewest(count: number, bytes: number): void {
+    this.#window.extendNewest(count, count * eventOverheadBytes);
+    this.accepted += count;
+    this.#unsentBytes += bytes;
+  }
+
   /**
    * Memory that an event counts against the window's byte limit. Many events are encoded into one chunk of memory
    * (`bytes`), and any one of them retains all of it. So the first event of a chunk counts for the whole chunk, and the
    * others only for their overhead. A chunk above `retainedBytesMax` has only one event.
    */
-  #retainedBytesOf({ bytes, rest: externalValue }: OutEvent): number {
+  #retainedBytesOf({ bytes, count, rest: externalValue }: OutEvent): number {
     if (externalValue !== undefined) return eventOverheadBytes + bytes.length + externalValue.length;
-    if (bytes === this.#lastChargedChunk) return eventOverheadBytes;
+    if (bytes === this.#lastChargedChunk) return count * eventOverheadBytes;
     if (bytes.length <= retainedBytesMax) this.#lastChargedChunk = bytes;
-    return eventOverheadBytes + bytes.length;
+    return count * eventOverheadBytes + bytes.length;
   }
 
   /** Opens the lane on a link that has come up. */
@@ -217,6 +238,7 @@ export class OutLane implements LaneStreamOwner {
 
   /** Stops accepting events, and sends the `final` record after the queued ones. */
   sendFinal(): void {
+    this.#host.runs.close();
     if (this.#phase === 'open') this.#phase = 'closing';
     this.#flush();
   }
@@ -254,6 +276,7 @@ export class OutLane implements LaneStreamOwner {
    * malformed.
    */
   onRecord(kind: number, reader: ByteReader): boolean {
+    this.#host.runs.close();
     if (kind === recordKind.resume) {
       const isWindowKnown = reader.u8() === 1;
       const received = reader.varint();
@@ -374,7 +397,7 @@ export class OutLane implements LaneStreamOwner {
     let refused = 0;
     for (const event of this.#resetWindow(true)) {
       if (this.accept(event)) continue;
-      refused += 1;
+      refused += event.count;
       if (event.confirm !== undefined) this.#confirms.refuse(event.confirm, event.won);
     }
     // A closing lane accepts no events, not even those carried over from its previous window.
@@ -388,6 +411,7 @@ export class OutLane implements LaneStreamOwner {
    * are neither reported nor settled, so that the next window can take them.
    */
   #resetWindow(retainsUnsent = false): readonly OutEvent[] {
+    this.#host.runs.close();
     const { unknown, unsent } = this.#window.abandon();
     // Release the tenants' charges for all events.
     this.#tenantCharges.settle(Infinity);
@@ -395,13 +419,14 @@ export class OutLane implements LaneStreamOwner {
     const neverSent = new Set(unsent.map((event) => event.confirm));
     this.#frames.lastAnnounced = 0;
     if (unknown !== undefined) this.#host.onUnknown(this, unknown);
-    if (unsent.length > 0 && !retainsUnsent) this.#host.onUnsent(this, unsent.length);
+    const unsentCount = unsent.reduce((sum, { count }) => sum + count, 0);
+    if (unsentCount > 0 && !retainsUnsent) this.#host.onUnsent(this, unsentCount);
     this.#confirms.end(neverSent, retainsUnsent);
     return unsent;
   }
 
   #countResent(event: OutEvent): void {
-    this.resent += 1;
+    this.resent += event.count;
     event.confirm?.resent(this.node);
   }
 
@@ -422,6 +447,7 @@ export class OutLane implements LaneStreamOwner {
    * Writes as many frames as credit and the window allow. Calls no listener, so `accept` may use it during a publish.
    */
   #writeFrames(): void {
+    this.#host.runs.close();
     const channel = this.#stream?.channel;
     this.#unsentBytes = 0;
     if (channel === undefined) return;

@@ -7,22 +7,29 @@
  * first and can no longer be resent. If the connection is then lost, their delivery is *unknown*: they may or may not
  * have arrived. If all events are unsent, the new event is dropped. It still consumes a number, so that the receiver
  * notices the gap. Every loss is reported once.
+ *
+ * An item may stand for several events with consecutive numbers, a *run*. A run is sent, resent and evicted as a whole.
  */
 export class SendWindow<T> {
   readonly #limits: SendWindowLimits;
   readonly #onRemoved: ((item: T) => void) | undefined;
   /**
-   * A ring buffer, indexed with `& #mask`, with `#numbers` and `#sizes` in parallel. It holds the events from `#head`
+   * A ring buffer, indexed with `& #mask`, with `#numbers`, `#counts` and `#sizes` in parallel. It holds the items from `#head`
    * to `#tail`; those from `#next` on have not been sent on this connection. Always `#head <= #next <= #tail`.
    */
   #items: (T | undefined)[] = [];
+  /** The sequence number of each item's last event. */
   #numbers: number[] = [];
+  #counts: number[] = [];
   #sizes: number[] = [];
   #mask = ringSize - 1;
   #head = 0;
   #next = 0;
   #tail = 0;
   #bytes = 0;
+  /** Number of events from `#head` to `#tail`, and from `#next` to `#tail`. */
+  #heldCount = 0;
+  #unsentCount = 0;
   #last = 0;
   #sent = 0;
   #acked = 0;
@@ -31,7 +38,7 @@ export class SendWindow<T> {
   /** Highest sequence number already reported as unknown. */
   #lastReported = 0;
 
-  /** `onRemoved` is called once for each event that is acknowledged or evicted. `abandon` does not call it. */
+  /** `onRemoved` is called once for each item that is acknowledged or evicted. `abandon` does not call it. */
   constructor(limits: SendWindowLimits, onRemoved?: (item: T) => void) {
     this.#limits = limits;
     this.#onRemoved = onRemoved;
@@ -57,7 +64,7 @@ export class SendWindow<T> {
   }
 
   get unsentCount(): number {
-    return this.#tail - this.#next;
+    return this.#unsentCount;
   }
 
   get heldBytes(): number {
@@ -65,12 +72,12 @@ export class SendWindow<T> {
   }
 
   /**
-   * Adds an event and returns its sequence number, or `undefined` if it was dropped because the window is full of
-   * unsent events.
+   * Adds an item of `count` events and returns the last sequence number, or `undefined` if it was dropped because the
+   * window is full of unsent events.
    */
-  accept(item: T, bytes: number): number | undefined {
-    this.#last += 1;
-    while (this.#isFull(bytes)) {
+  accept(item: T, bytes: number, count = 1): number | undefined {
+    this.#last += count;
+    while (this.#isFull(bytes, count)) {
       if (this.#head >= this.#next) return undefined;
       this.#evictOldest();
     }
@@ -79,25 +86,58 @@ export class SendWindow<T> {
     this.#items[slot] = item;
     this.#numbers[slot] = this.#last;
     this.#sizes[slot] = bytes;
+    this.#counts[slot] = count;
     this.#tail += 1;
     this.#bytes += bytes;
+    this.#heldCount += count;
+    this.#unsentCount += count;
     return this.#last;
   }
 
-  /** The next event to send; it stays in the window. */
+  /** Returns the item with the last sequence number, if it has never been sent. */
+  findNewestUnsent(): T | undefined {
+    if (this.#unsentCount === 0 || this.#last <= this.#sent) return undefined;
+    return this.#numberAt(this.#tail - 1) === this.#last ? this.#items[(this.#tail - 1) & this.#mask] : undefined;
+  }
+
+  /**
+   * Number of events of `eventBytes` that the newest item can take without evicting any. A run takes at most a sixteenth
+   * of the window, so that evicting it does not free much more than needed.
+   */
+  countRoomInNewest(eventBytes: number): number {
+    const { eventsMax, bytesMax } = this.#limits;
+    const roomInRun = eventsMax / 16 - this.#countAt(this.#tail - 1);
+    const room = Math.min(roomInRun, eventsMax - this.#heldCount, (bytesMax - this.#bytes) / eventBytes);
+    return Math.max(0, Math.floor(room));
+  }
+
+  /** Adds events to the item that `findNewestUnsent` returns. They MUST fit into `countRoomInNewest`. */
+  extendNewest(count: number, bytes: number): void {
+    const slot = (this.#tail - 1) & this.#mask;
+    this.#last += count;
+    this.#numbers[slot] = this.#last;
+    this.#counts[slot] = (this.#counts[slot] ?? 0) + count;
+    this.#sizes[slot] = (this.#sizes[slot] ?? 0) + bytes;
+    this.#bytes += bytes;
+    this.#heldCount += count;
+    this.#unsentCount += count;
+  }
+
+  /** The next item to send; it stays in the window. */
   peek(): T | undefined {
     return this.#next === this.#tail ? undefined : this.#items[this.#next & this.#mask];
   }
 
-  /** The number of the event that `peek` returns. */
+  /** The number of the first event of the item that `peek` returns. */
   get nextNumber(): number {
-    return this.#numberAt(this.#next);
+    return this.#firstNumberAt(this.#next);
   }
 
-  /** Marks the event that `peek` returns as sent. */
+  /** Marks the item that `peek` returns as sent. */
   advance(): void {
     if (this.#next === this.#tail) return;
     const number = this.#numberAt(this.#next);
+    this.#unsentCount -= this.#countAt(this.#next);
     this.#next += 1;
     if (number > this.#sent) this.#sent = number;
   }
@@ -117,6 +157,7 @@ export class SendWindow<T> {
   resume(received: number): NumberRange | undefined {
     this.acknowledge(Math.min(received, this.#maxReportableNumber));
     this.#next = this.#head;
+    this.#unsentCount = this.#heldCount;
     return this.#takeUnknownRange(this.#lastEvicted);
   }
 
@@ -136,12 +177,15 @@ export class SendWindow<T> {
     const unknown = this.#takeUnknownRange(this.#sent);
     this.#items = [];
     this.#numbers = [];
+    this.#counts = [];
     this.#sizes = [];
     this.#mask = ringSize - 1;
     this.#head = 0;
     this.#next = 0;
     this.#tail = 0;
     this.#bytes = 0;
+    this.#heldCount = 0;
+    this.#unsentCount = 0;
     this.#last = 0;
     this.#sent = 0;
     this.#acked = 0;
@@ -156,7 +200,7 @@ export class SendWindow<T> {
    */
   get #maxReportableNumber(): number {
     for (let index = this.#next; index < this.#tail; index += 1) {
-      const number = this.#numberAt(index);
+      const number = this.#firstNumberAt(index);
       if (number > this.#sent) return number - 1;
     }
     return this.#last;
@@ -170,10 +214,10 @@ export class SendWindow<T> {
     return { from, to };
   }
 
-  #isFull(moreBytes: number): boolean {
-    const eventCount = this.#tail - this.#head;
+  #isFull(moreBytes: number, moreEvents: number): boolean {
+    const { eventsMax, bytesMax } = this.#limits;
     // One event is always accepted, whatever its size; the size of a value is limited elsewhere.
-    return eventCount >= this.#limits.eventsMax || (eventCount > 0 && this.#bytes + moreBytes > this.#limits.bytesMax);
+    return this.#heldCount + moreEvents > eventsMax || (this.#heldCount > 0 && this.#bytes + moreBytes > bytesMax);
   }
 
   #evictOldest(): void {
@@ -186,8 +230,12 @@ export class SendWindow<T> {
     const item = this.#items[slot];
     this.#bytes -= this.#sizes[slot] ?? 0;
     this.#items[slot] = undefined;
+    this.#heldCount -= this.#countAt(this.#head);
     this.#head += 1;
-    if (this.#next < this.#head) this.#next = this.#head;
+    if (this.#next < this.#head) {
+      this.#next = this.#head;
+      this.#unsentCount = this.#heldCount;
+    }
     if (item !== undefined) this.#onRemoved?.(item);
   }
 
@@ -195,14 +243,24 @@ export class SendWindow<T> {
     return this.#numbers[index & this.#mask] ?? 0;
   }
 
+  #countAt(index: number): number {
+    return this.#counts[index & this.#mask] ?? 0;
+  }
+
+  #firstNumberAt(index: number): number {
+    return this.#numberAt(index) - this.#countAt(index) + 1;
+  }
+
   /** Doubles the ring. It never shrinks. */
   #grow(): void {
-    const [items, numbers, sizes, mask] = [this.#items, this.#numbers, this.#sizes, this.#mask];
+    const [items, mask] = [this.#items, this.#mask];
     const slots = Array.from({ length: this.#tail - this.#head }, (_, index) => (this.#head + index) & mask);
     const empty = Array.from(slots, () => 0);
     this.#items = [...slots.map((slot) => items[slot]), ...empty.map(() => undefined)];
-    this.#numbers = [...slots.map((slot) => numbers[slot] ?? 0), ...empty];
-    this.#sizes = [...slots.map((slot) => sizes[slot] ?? 0), ...empty];
+    const grow = (values: readonly number[]): number[] => [...slots.map((slot) => values[slot] ?? 0), ...empty];
+    this.#numbers = grow(this.#numbers);
+    this.#counts = grow(this.#counts);
+    this.#sizes = grow(this.#sizes);
     this.#mask = mask * 2 + 1;
     this.#next -= this.#head;
     this.#tail -= this.#head;

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { EventEncoder } from '../../../../src/cluster/bus/lanes/event-encoder.js';
 import { OutLane } from '../../../../src/cluster/bus/lanes/out-lane.js';
+import { RunBuilder } from '../../../../src/cluster/bus/lanes/run-builder.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { ByteReader, ByteWriter, emptyBytes } from '../../../../src/base/bytes.js';
 import { beginFrame, readFrame, recordKind, writeRecord } from '../../../../src/cluster/bus/machine/bus-frame.js';
@@ -73,6 +74,7 @@ class World {
     this.lane = new OutLane(
       {
         clock: this.sim,
+        runs: new RunBuilder(),
         onUnknown: (_, { from, to }) => void this.unknown.push({ from, to }),
         onUnsent: () => assert.fail('everything was sent'),
         onRefused: () => assert.fail('the peer has no groups'),
