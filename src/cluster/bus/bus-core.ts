@@ -71,6 +71,8 @@ import {
   type ResolvedSubscribeOptions,
   resolveSubscribeOptions,
 } from './subscribe-options.js';
+import { validateValue } from '../../io/codec/validate-value.js';
+import { validatorKey } from './schema.js';
 import { SourceCapacity } from './source-capacity.js';
 import { Subscriber, type SubscriberHost } from './subscriber.js';
 import { SubscriptionHandle, type SubscriptionOwner } from './subscription.js';
@@ -135,6 +137,7 @@ export class BusCore implements EventBus {
   #stopReason = 'the bus is stopped';
 
   constructor(deps: BusCoreDeps, options: EventBusOptions, makeOutlet?: (core: BusCore) => Outlet) {
+    Reflect.defineProperty(globalThis, validatorKey, { value: validateValue, configurable: true });
     this.#deps = deps;
     this.#hooks = options.hooks ?? {};
     this.delivery = new LocalDelivery(deps.random);

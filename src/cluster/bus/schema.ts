@@ -1,6 +1,7 @@
 import { ClusterError } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
 import { isThenable } from '../../base/thenable.js';
+import type { validateValue } from '../../io/codec/validate-value.js';
 
 /** The subset of Standard Schema that the bus needs. Any library that implements the standard is compatible. */
 export interface StandardSchema {
@@ -37,6 +38,12 @@ interface SchemaIssue {
 }
 
 /**
+ * The global under which a bus provides `validateValue`, which converts class instances for a schema. An import would not
+ * do: a definition from `scalebus/browser` is a second copy of this code, which does not know the registered classes.
+ */
+export const validatorKey: unique symbol = Symbol.for('scalebus.validator');
+
+/**
  * Makes a `decode` function from a schema of any Standard Schema library. It throws `invalid-value`; `details` lists
  * the paths. Schemas that validate asynchronously are refused, because events do not wait.
  */
@@ -45,7 +52,8 @@ export function decodeWith(schema: StandardSchema): (value: unknown) => unknown 
     throw optionError('schema', 'give a schema of a Standard Schema library, such as zod, valibot or arktype', schema);
   }
   return (value) => {
-    const result = schema['~standard'].validate(value);
+    const validate: typeof validateValue | undefined = Reflect.get(globalThis, validatorKey);
+    const result = validate?.<SchemaResult>(schema, value) ?? schema['~standard'].validate(value);
     if (isThenable(result)) {
       // The result is not needed; this avoids an unhandled rejection.
       Promise.resolve(result).catch(() => undefined);

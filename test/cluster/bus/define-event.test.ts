@@ -1,6 +1,7 @@
 import { deepEqual, throws } from 'node:assert/strict';
 import { z } from 'zod';
 import { createLocalBus, defineEvent } from '../../../src/index.js';
+import { TestCluster } from './three-nodes.js';
 
 describe('defineEvent', () => {
   const report = defineEvent(
@@ -31,6 +32,30 @@ describe('defineEvent', () => {
     throws(() => report.publish(bus, { site: 's' }, { tenths: 1 }), /give a string for \{id\}/);
     bus.publish('/s/a/report', 'hot');
     deepEqual(seen, ['invalid-value']);
+  });
+
+  it('gives local and remote handlers the same value for a row with class instances', async () => {
+    const cluster = new TestCluster();
+    await cluster.add('a', 'b');
+    const placed = defineEvent<unknown>('/placed', { schema: z.object({ link: z.string() }) });
+    const got: unknown[] = [];
+    for (const node of ['a', 'b']) placed.subscribe(cluster.bus(node), ({ value }) => void got.push(value));
+    await cluster.sim.runAsync(100);
+    placed.publish(cluster.bus('a'), {}, { link: new URL('https://example.com/'), hash: 'secret' });
+    throws(() => placed.publish(cluster.bus('a'), {}, { link: new Date(0) }), { code: 'invalid-value' });
+    await cluster.sim.runAsync(100);
+    deepEqual(got, [{ link: 'https://example.com/' }, { link: 'https://example.com/' }]);
+    await cluster.stop();
+  });
+
+  it('passes an instance to a local handler whose schema expects it', () => {
+    const bus = createLocalBus({ logger: false });
+    const placed = defineEvent('/placed', z.instanceof(URL));
+    const link = new URL('https://example.com/');
+    const got: boolean[] = [];
+    placed.subscribe(bus, ({ value }) => got.push(value === link));
+    placed.publish(bus, {}, link);
+    deepEqual(got, [true]);
   });
 
   it('refuses a topic that is malformed or has an unnamed wildcard', () => {

@@ -1,9 +1,7 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
-import { findDataError } from '../../../base/data.js';
 import { ClusterError } from '../../../base/errors.js';
 import { isThenable } from '../../../base/thenable.js';
-import { toReceived } from '../../../io/codec/data-codec.js';
-import { encodeInstance } from '../../../io/codec/register-class.js';
+import { validateValue } from '../../../io/codec/validate-value.js';
 
 /** One validation issue that a schema found. */
 export interface SchemaIssue {
@@ -23,31 +21,15 @@ const issuesMax = 32;
  * value.
  */
 export function checkValue(schema: StandardSchemaV1, value: unknown, what: string): unknown {
-  const result = validate(schema, value);
+  const result = validateValue<Result>(schema, value);
   return isThenable(result) ? result.then((late) => unwrapResult(late, what)) : unwrapResult(result, what);
 }
 
 /** Like `checkValue`, for callers that cannot wait: an asynchronous schema is rejected. */
 export function checkValueSync(schema: StandardSchemaV1, value: unknown, what: string): unknown {
-  const result = validate(schema, value);
+  const result = validateValue<Result>(schema, value);
   if (!isThenable(result)) return unwrapResult(result, what);
   throw new ClusterError('invalid-value', `${what}: an asynchronous schema needs an AsyncIterable`);
-}
-
-/**
- * A value from another node has had its class instances converted, such as a `Decimal` to a string. A local input or an
- * output has not. So if the schema rejects such a value, it gets the converted one too, and what it accepts from another
- * node it accepts everywhere. The original comes first, for schemas that expect the instance.
- */
-function validate(schema: StandardSchemaV1, value: unknown): Result | Promise<Result> {
-  const result = schema['~standard'].validate(value);
-  if (isThenable(result)) return result.then((late) => (late.issues ? validateConverted(schema, value, late) : late));
-  return result.issues ? validateConverted(schema, value, result) : result;
-}
-
-function validateConverted(schema: StandardSchemaV1, value: unknown, rejection: Result): Result | Promise<Result> {
-  const isConvertible = findDataError(value) !== undefined && findDataError(value, encodeInstance) === undefined;
-  return isConvertible ? schema['~standard'].validate(toReceived(value)) : rejection;
 }
 
 function unwrapResult(result: Result, what: string): unknown {

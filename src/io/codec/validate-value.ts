@@ -1,0 +1,33 @@
+import { findDataError } from '../../base/data.js';
+import { isThenable } from '../../base/thenable.js';
+import { toReceived } from './data-codec.js';
+import { encodeInstance } from './register-class.js';
+
+/** A Standard Schema, reduced to what validation needs. */
+interface Schema<Result> {
+  readonly '~standard': { readonly validate: (value: unknown) => Result | Promise<Result> };
+}
+
+/**
+ * Applies a schema so that what it accepts from another node, it accepts everywhere. A value from another node has had
+ * its class instances converted, such as a `Decimal` to a string, and a value of this node has not. So if the schema
+ * rejects a value with instances, it gets the converted one too. The original comes first, for schemas that expect the
+ * instance.
+ */
+export function validateValue<Result extends { readonly issues?: unknown }>(
+  schema: Schema<Result>,
+  value: unknown,
+): Result | Promise<Result> {
+  const result = schema['~standard'].validate(value);
+  if (isThenable(result)) return result.then((late) => (late.issues ? validateConverted(schema, value, late) : late));
+  return result.issues ? validateConverted(schema, value, result) : result;
+}
+
+function validateConverted<Result>(
+  schema: Schema<Result>,
+  value: unknown,
+  rejection: Result,
+): Result | Promise<Result> {
+  const isConvertible = findDataError(value) !== undefined && findDataError(value, encodeInstance) === undefined;
+  return isConvertible ? schema['~standard'].validate(toReceived(value)) : rejection;
+}
