@@ -33,7 +33,7 @@ import type { TopicMeter } from './guests/topic-meter.js';
 import { HandlerDrain } from './handler-drain.js';
 import { TaggedMembers } from './member-tags.js';
 import type { ResolvedCoreOptions } from './options/core-options.js';
-import { fallbackToNotice } from './version-notices.js';
+import { fallbackToNotice, mismatchToNotice } from './version-notices.js';
 import { watchEndedMembers } from './watch-ended-members.js';
 import { watchHealth } from './watch-health.js';
 import { markNewDirectory } from '../host/join-marks.js';
@@ -276,6 +276,7 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
       raiseCertificateWarnings(parts, healthOf(this));
       healthOf(this).addCheck(() => parts.rpc.listVersionFallbacks().map(fallbackToNotice), 'version');
+      healthOf(this).addCheck(() => parts.bus.versionMismatches.list().map(mismatchToNotice), 'version');
       // Record refused logins in the audit log, with their entry point, such as RSocket.
       parts.guesses.listen(({ way: entryPoint, ...refused }) => {
         auditOf(this).record({ ...refused, action: 'login', subject: entryPoint === 'console' ? '' : entryPoint });

@@ -1,3 +1,4 @@
+import type { VersionMismatch } from '../cluster/bus/event-version.js';
 import type { VersionFallback } from '../cluster/rpc/calling/version-fallbacks.js';
 import type { HealthFinding } from '../host/node-health.js';
 
@@ -8,5 +9,15 @@ export function fallbackToNotice({ service, expected, served }: VersionFallback)
     subject: `calls of ${service} ${expected} to version ${served}`,
     message: `no instance of version ${expected} was available, and version ${served} may drop new fields`,
     remedy: `deploy ${service} ${expected}, or set rpc.strictVersions to fail such calls`,
+  };
+}
+
+/** Converts a version mismatch of typed events on this node to a notice of the health check `version`. */
+export function mismatchToNotice({ event, published, subscribed }: VersionMismatch): HealthFinding {
+  return {
+    kind: 'notice',
+    subject: `events ${event} ${published} at a receiver of version ${subscribed}`,
+    message: `the receiver may not know all fields of version ${published}`,
+    remedy: `deploy the receiver with version ${published} of the event`,
   };
 }

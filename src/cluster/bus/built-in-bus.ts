@@ -2,10 +2,11 @@ import { metaHeader } from '../rpc/context-meta.js';
 import type { PublishOptions } from './api.js';
 import type { BusBypass } from './bypass.js';
 import type { EventBus } from './event-bus.js';
+import type { VersionMismatches } from './event-version.js';
 import { builtIn } from './subscribe-options.js';
 
 /** The public bus plus the internal methods that features need. */
-export type FeatureBus = EventBus & { readonly bypass: BusBypass };
+export type FeatureBus = EventBus & { readonly bypass: BusBypass; readonly versionMismatches: VersionMismatches };
 
 /**
  * Creates the view of a node's bus that the features of scalebus use. It marks their subscriptions and responders as
@@ -25,6 +26,7 @@ export function createBuiltInBus(bus: FeatureBus): FeatureBus {
     },
     ...(bus.forwarding && { forwarding: bus.forwarding }),
     bypass: bus.bypass,
+    versionMismatches: bus.versionMismatches,
     subscribe: (patterns, handler, options) => bus.subscribe(patterns, handler, { ...options, ...builtInMarker }),
     respond: (patterns, handler, options) => bus.respond(patterns, handler, { ...options, ...builtInMarker }),
     observe: (patterns, options) => bus.observe(patterns, { ...options, ...builtInMarker }),

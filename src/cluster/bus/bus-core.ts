@@ -42,6 +42,7 @@ import type {
   SubscriptionInfo,
   Undelivered,
 } from './event-bus.js';
+import { findReceiverVersion, VersionMismatches } from './event-version.js';
 import { explainSubscriptions, type Explanation, nameMembers } from './explain.js';
 import { GroupElection } from './group-election.js';
 import { type AccessRequest, type BusHooks, hookHandler, isAllowedBy } from './hooks.js';
@@ -111,6 +112,7 @@ export class BusCore implements EventBus {
   readonly audience: Audience;
   /** The subscriptions to traces and logs, which nodes produce only on demand. */
   readonly followers: Followers = new Followers();
+  readonly versionMismatches: VersionMismatches;
   tracing: Tracing | undefined;
   readonly #deps: BusCoreDeps;
   readonly #hooks: BusHooks;
@@ -151,7 +153,9 @@ export class BusCore implements EventBus {
       isObserved: () => inspectsEveryPublish || this.#stopped || (this.tracing ?? this.#onPublished) !== undefined,
     });
     this.#outlet = makeOutlet?.(this);
-    const warnings = new WarningLog(deps.clock, deps.logger ?? silentLogger);
+    const { logger = silentLogger } = deps;
+    const warnings = new WarningLog(deps.clock, logger);
+    this.versionMismatches = new VersionMismatches(deps.clock, logger);
     this.#admission = new Admission({ self: deps.self.name, hooks: this.#hooks, outlet: this.#outlet, warnings });
     this.#capacity = new SourceCapacity(this.delivery, this.#outlet);
     const shared = { ...deps, delivery: this.delivery, outlet: this.#outlet, hooks: this.#hooks };
@@ -500,7 +504,11 @@ export class BusCore implements EventBus {
     const { measureEvery } = resolved;
     const meter = measureEvery === 0 ? undefined : new HandlerMeter(this.#deps.clock, measureEvery);
     const wrapHandler = (inner: EventHandler): EventHandler =>
-      hookHandler(this.#hooks, this.#wrapInContext(inner, resolved, order), resolved.id ?? String(order));
+      hookHandler(
+        this.#hooks,
+        this.#wrapInContext(this.#wrapInVersionCheck(inner, options), resolved, order),
+        resolved.id ?? String(order),
+      );
     // Built-in features can pass two internal options. `aroundDelivery` adds an outermost wrapper, which sees each
     // event before the application's hooks. `awaited` is a second handler, which is called instead when the publisher
     // waits for the result, and needs the same inner wrappers.
@@ -516,6 +524,16 @@ export class BusCore implements EventBus {
     this.#capacity.subscriptionsChanged();
     if (resolved.broker) this.#outlet?.subscribed(subscriber);
     return new SubscriptionHandle(subscriber, this.#subscriberOwner);
+  }
+
+  /** Makes the handler of a typed event check the version of each event first. */
+  #wrapInVersionCheck(handler: EventHandler, options: SubscribeOptions): EventHandler {
+    const receiver = findReceiverVersion(options);
+    if (receiver === undefined) return handler;
+    return (event) => {
+      this.versionMismatches.check(receiver, event);
+      return handler(event);
+    };
   }
 
   /**

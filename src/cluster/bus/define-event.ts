@@ -6,10 +6,25 @@
  */
 import type { Observable } from 'rxjs';
 import { ClusterError } from '../../base/errors.js';
-import { checkOptionNames, describeGiven } from '../../base/option-checks.js';
+import { checkOptionNames, describeGiven, optionError } from '../../base/option-checks.js';
 import { findTopicError, segmentToText, topicSegment } from '../../base/topic.js';
-import type { BusApi, BusEvent, ConfirmOptions, ConfirmReport, EventHandler, SubscribeOptions } from './api.js';
-import { conversionKey, type EventConversion, type RefusedEvent } from './event-conversion.js';
+import type {
+  BusApi,
+  BusEvent,
+  ConfirmOptions,
+  ConfirmReport,
+  EventHandler,
+  PublishOptions,
+  SubscribeOptions,
+} from './api.js';
+import {
+  conversionKey,
+  type EventConversion,
+  receiverKey,
+  type ReceiverVersion,
+  type RefusedEvent,
+  versionHeader,
+} from './event-conversion.js';
 import type { BusObservable } from './observe.js';
 import { decodeWith, hasStandard, type StandardSchema, type TypedSchema } from './schema.js';
 
@@ -118,6 +133,17 @@ export interface EventOptions<In, Out> {
   readonly schema?: TypedSchema<In, Out>;
   /** Describes the event in the AsyncAPI document. */
   readonly description?: string;
+  /**
+   * Semantic version, such as `1.0.0`. Raise the minor version when you add a field. A group prefers members that have at
+   * least the version of an event, and a node warns when one of its receivers has not.
+   * @defaultValue none
+   */
+  readonly version?: string;
+  /**
+   * Makes receivers on a node refuse an event with `incompatible` unless they have at least its version.
+   * @defaultValue false
+   */
+  readonly strictVersions?: boolean;
 }
 
 /**
@@ -152,9 +178,12 @@ export function defineEvent(
   const options: EventOptions<unknown, unknown> = hasStandard(schemaOrOptions)
     ? { ...extraOptions, schema: schemaOrOptions }
     : schemaOrOptions;
-  checkOptionNames(options, new Set(['schema', 'description']), 'defineEvent');
+  checkOptionNames(options, new Set(['schema', 'description', 'version', 'strictVersions']), 'defineEvent');
   checkTopic(topic);
-  const { schema = anyValue, description } = options;
+  const { schema = anyValue, description, version } = options;
+  if (version !== undefined && !/^\d+\.\d+\.\d+[\w.+-]{0,64}$/.test(version)) {
+    throw optionError('version', 'give one such as 1.0.0', version);
+  }
   return { topic, schema, description, ...createMethods({ ...options, topic }, decodeWith(schema)) };
 }
 
@@ -173,7 +202,12 @@ const anyValue: StandardSchema = { '~standard': { validate: (value) => ({ value 
 
 /** Implements the methods of `EventDefinition`, untyped. */
 function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unknown): object {
-  const { topic } = declared;
+  const { topic, version, strictVersions } = declared;
+  const receiver: ReceiverVersion = { pattern: topic.replaceAll(placeholder, '*'), version, isStrict: strictVersions };
+  const withVersion = (options?: PublishOptions): PublishOptions | undefined =>
+    version === undefined
+      ? options
+      : { ...options, headers: { ...options?.headers, [versionHeader]: `${version} ${receiver.pattern}` } };
   const placeholderNames = new Set(Array.from(topic.matchAll(placeholder), ([, name = '']) => name));
   const declare = <Bus extends object>(bus: Bus): Bus => {
     const events = eventsOf(bus);
@@ -191,7 +225,7 @@ function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unkn
     const pattern = topic.replaceAll(placeholder, (all, name: string) =>
       Object.hasOwn(where, name) ? toSegment(where, name) : all,
     );
-    return [pattern, rest, (event) => toDefined(event, decode(event.value), where)];
+    return [pattern, { ...rest, [receiverKey]: receiver }, (event) => toDefined(event, decode(event.value), where)];
   };
   const toStreamOptions = (options?: Where<string>): object => {
     const [pattern, rest, convert] = toSubscription(options);
@@ -203,9 +237,9 @@ function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unkn
   return {
     declare: (bus: object) => void declare(bus),
     publish: (bus: Target, names: object, value: unknown, options?: object) =>
-      declare(bus).publish(validateAndFillTopic(names, value), value, options),
+      declare(bus).publish(validateAndFillTopic(names, value), value, withVersion(options)),
     publishConfirmed: async (bus: Target, names: object, value: unknown, options?: object) =>
-      declare(bus).publishConfirmed(validateAndFillTopic(names, value), value, options),
+      declare(bus).publishConfirmed(validateAndFillTopic(names, value), value, withVersion(options)),
     subscribe: (bus: Target, handler: EventHandler, options?: object) => {
       const [pattern, rest, convert] = toSubscription(options);
       return declare(bus).subscribe(pattern, (event: BusEvent) => handler(convert(event)), rest);
@@ -215,7 +249,7 @@ function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unkn
       return declare(bus).observe(pattern, { ...rest, [conversionKey]: convert });
     },
     append: async (stream: Target, names: object, value: unknown, options?: object) =>
-      stream.append(value, { ...options, topic: validateAndFillTopic(names, value) }),
+      stream.append(value, { ...withVersion(options), topic: validateAndFillTopic(names, value) }),
     read: (stream: Target, options?: object) => stream.read(toStreamOptions(options)),
     consumer: (stream: Target, name: string, options?: object) => stream.consumer(name, toStreamOptions(options)),
   };

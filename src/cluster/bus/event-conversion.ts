@@ -29,3 +29,18 @@ export interface RefusedEvent {
   /** The schema's error message. */
   readonly message: string;
 }
+
+/** The header of a typed event that has a version. Its value is the version, a space, and the `pattern` of the event. */
+export const versionHeader = 'scalebus-version';
+
+/** The option with which `defineEvent` passes a `ReceiverVersion` to a subscription or to the reader of a stream. */
+export const receiverKey: unique symbol = Symbol.for('scalebus.receiver');
+
+/** What the definition of a receiver says about versions. */
+export interface ReceiverVersion {
+  /** The topic of the definition, with `*` for each placeholder. */
+  readonly pattern: string;
+  readonly version: string | undefined;
+  /** True if the receiver refuses an event whose version its own does not satisfy. */
+  readonly isStrict: boolean | undefined;
+}

@@ -14,6 +14,7 @@ import { chooseCandidate, isFreeStrategy, legacyNameOf, type Candidate } from '.
 import type { PublishOptions } from './api.js';
 import { addWinner, laneToCandidate, nodeToCandidate } from './candidate.js';
 import type { Recipients, RecipientGroup } from './delivery-plan.js';
+import { canRead, findEventVersion } from './event-version.js';
 import type { ExplainedGroup } from './explain.js';
 import { isFull, type LocalDelivery } from './local-delivery.js';
 import type { LaneWinner, Outlet, Route, RouteGroup, Winners } from './outlet.js';
@@ -69,7 +70,7 @@ export class GroupElection {
     if (tenant !== undefined) {
       tenantTurnsOf(this.#deps.clock).count(tenant, recipients.groups.length + remoteGroups.length);
     }
-    const criteria = { key: options.key ?? topic, excludedNodes };
+    const criteria = { key: options.key ?? topic, version: findEventVersion(options.headers), excludedNodes };
     const choices = new Choices();
     for (const name of groupNames(recipients.groups, remoteGroups)) {
       if (options.exceptGroups?.includes(name) === true) continue;
@@ -88,7 +89,7 @@ export class GroupElection {
     const { delivery, outlet } = this.#deps;
     const localGroup = findGroup(delivery.find(topic).match.own.groups, group);
     const remoteGroup = findGroup(outlet?.find(topic).groups ?? noGroups, group);
-    return this.#chooseNode(localGroup, remoteGroup, { key: key ?? topic, excludedNodes });
+    return this.#chooseNode(localGroup, remoteGroup, { key: key ?? topic, version: undefined, excludedNodes });
   }
 
   /** Lists the groups of a topic. It names the node that would be chosen if that does not depend on chance or load. */
@@ -133,17 +134,21 @@ export class GroupElection {
   #chooseNode(
     localGroup: RecipientGroup | undefined,
     remoteGroup: RouteGroup | undefined,
-    { key, excludedNodes }: Criteria,
+    { key, version, excludedNodes }: Criteria,
   ): string | undefined {
     const { self, random } = this.#deps;
     if (remoteGroup === undefined) return localGroup === undefined ? undefined : self.name;
     const { strategy } = localGroup ?? remoteGroup;
-    const candidates: Candidate[] = localGroup === undefined ? [] : [localGroupToCandidate(localGroup, self)];
+    let candidates: Candidate[] = localGroup === undefined ? [] : [localGroupToCandidate(localGroup, self)];
     for (const member of remoteGroup.nodes) {
       if (member.usable && excludedNodes?.has(member.node) !== true) candidates.push(nodeToCandidate(member));
     }
     // The members of a stopping node are chosen only if no other node has one.
     if (candidates.length > 1 && localGroup?.members.every(isLeaving) === true) candidates.shift();
+    // `by-key` and `oldest` must choose the same member for all publishers, whatever their versions.
+    if (version !== undefined && isFreeStrategy(strategy)) {
+      candidates = preferVersion(candidates, version, localGroup, remoteGroup);
+    }
     return candidates[chooseCandidate(strategy, candidates, key, random)]?.name;
   }
 
@@ -173,6 +178,8 @@ export function hasGroupsToChoose(
 interface Criteria {
   /** The string that the strategy `by-key` hashes. */
   readonly key: string;
+  /** The version of a typed event. */
+  readonly version: string | undefined;
   readonly excludedNodes: ReadonlySet<string> | undefined;
 }
 
@@ -212,6 +219,19 @@ function localGroupToCandidate({ members }: RecipientGroup, { name, epoch }: Nod
   const order = members.reduce((min, member) => Math.min(min, member.order), Number.MAX_SAFE_INTEGER);
   const inFlight = members.reduce((sum, member) => sum + member.inFlight, 0);
   return { name, epoch, order, local: true, members: members.length, inFlight, isFull: members.every(isFull) };
+}
+
+/** Narrows the candidates to the nodes whose members know all fields of a typed event's version, if there are any. */
+function preferVersion(
+  candidates: Candidate[],
+  version: string,
+  localGroup: RecipientGroup | undefined,
+  remoteGroup: RouteGroup,
+): Candidate[] {
+  const upToDate = candidates.filter(({ name, local }) =>
+    canRead((local ? localGroup : remoteGroup.nodes.find(({ node }) => node === name))?.version, version),
+  );
+  return upToDate.length > 0 ? upToDate : candidates;
 }
 
 function isLeaving(member: Subscriber): boolean {

@@ -92,6 +92,8 @@ export interface RouteMember {
   /** Creation order of the node's oldest member: smaller is older. */
   readonly order: number;
   readonly members: number;
+  /** The version of the typed event that the members have subscribed to. */
+  readonly version: string | undefined;
   /** Number of events or requests that the members have not finished. Counted only for `least-pending`. */
   readonly inFlight: number;
   /** False while the node's link is down or the node is suspected. */

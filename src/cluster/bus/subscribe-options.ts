@@ -25,6 +25,7 @@ import {
   type OverflowPolicy,
   type SubscribeOptions,
 } from './api.js';
+import { findReceiverVersion } from './event-version.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 import { hasTopic } from './responses.js';
 import { awaitedHandler, reportsFailures, type SinkOptions } from './bypass.js';
@@ -73,6 +74,8 @@ export interface ResolvedGroup {
   readonly strategy: CurrentGroupStrategy;
   /** True if the application used the deprecated name of the strategy, which `explain` then shows. */
   readonly hasOldName?: boolean;
+  /** The version of the member's `defineEvent` definition. */
+  readonly version?: string;
 }
 
 /** Applies defaults and checks; throws `invalid-options` with the name of the option. */
@@ -154,7 +157,7 @@ function resolve(options: SubscribeOptions & InternalOptions): ResolvedSubscribe
     id: options.id === undefined ? undefined : resolveName('id', options.id),
     local,
     broker,
-    group: resolveGroup(options.group),
+    group: resolveGroup(options),
     priority,
     concurrencyMax,
     queueMax,
@@ -221,16 +224,19 @@ const strategies: ReadonlySet<string> = new Set(groupStrategies);
 
 const defaults: ResolvedSubscribeOptions = resolve({});
 
-function resolveGroup(group: SubscribeOptions['group']): ResolvedSubscribeOptions['group'] {
+function resolveGroup(options: SubscribeOptions): ResolvedSubscribeOptions['group'] {
+  const { group } = options;
   if (group === undefined) return undefined;
   checkOptionNames(group, groupNames, 'group');
   const name = resolveName('group.name', group.name);
   const { strategy } = group;
+  const version = findReceiverVersion(options)?.version;
+  const identity = version === undefined ? { name } : { name, version };
   if (strategy === 'hashed' || strategy === 'least-in-flight') {
-    return { name, strategy: deprecatedGroupStrategies[strategy], hasOldName: true };
+    return { ...identity, strategy: deprecatedGroupStrategies[strategy], hasOldName: true };
   }
   checkWord('group.strategy', strategy, strategies);
-  return { name, strategy };
+  return { ...identity, strategy };
 }
 
 function resolveName(option: string, name: string): string {

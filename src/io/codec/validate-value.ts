@@ -19,7 +19,10 @@ export function validateValue<Result extends { readonly issues?: unknown }>(
   value: unknown,
 ): Result | Promise<Result> {
   const result = schema['~standard'].validate(value);
-  if (isThenable(result)) return result.then((late) => (late.issues ? validateConverted(schema, value, late) : late));
+  if (isThenable(result)) {
+    // The `then` of another library need not return a promise.
+    return Promise.resolve(result).then((late) => (late.issues ? validateConverted(schema, value, late) : late));
+  }
   return result.issues ? validateConverted(schema, value, result) : result;
 }
 

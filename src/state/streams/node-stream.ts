@@ -1,4 +1,3 @@
-import { findConversion } from '../../cluster/bus/event-conversion.js';
 import { ClusterError } from '../../base/errors.js';
 import { normalizeTopic } from '../../base/topic.js';
 import type {
@@ -81,7 +80,7 @@ export class NodeStream implements EventStream {
       open: () => this.#openSource(request, after, onGap),
       newReader: () => new EventReader(this.#parts.decoder),
       // A program can pass a schema that validates and converts the values.
-      convert: findConversion(options),
+      convert: this.#parts.versionMismatches.findCheckedConversion(options),
       onGap,
       signal,
       capacity: this.#parts.readingCapacity,
@@ -91,7 +90,7 @@ export class NodeStream implements EventStream {
   consumer(name: string, options: ConsumerOptions = {}): StreamConsumer {
     checkStreamName('the name of a consumer', name);
     const request = { stream: this.name, consumer: name, settings: toSettings(options) };
-    return new NodeConsumer(request, this.#parts, findConversion(options));
+    return new NodeConsumer(request, this.#parts, this.#parts.versionMismatches.findCheckedConversion(options));
   }
 
   async info(): Promise<StreamInfo> {

@@ -62,7 +62,7 @@ import type { StreamHost } from './stream-host.js';
 
 export interface NodeStreamsParts
   extends
-    Pick<NodeStreamParts, 'bus' | 'concerns' | 'contexts' | 'isUnresponsive'>,
+    Pick<NodeStreamParts, 'bus' | 'concerns' | 'contexts' | 'isUnresponsive' | 'versionMismatches'>,
     Pick<LocalStreamsParts, 'defaultReplicationFactor' | 'owners'>,
     Pick<PartitionParts, 'findOutdatedMember'> {
   readonly self: string;
@@ -195,6 +195,7 @@ export class NodeStreams implements Streams {
       bus: parts.bus,
       contexts: parts.contexts,
       concerns: parts.concerns,
+      versionMismatches: parts.versionMismatches,
       self,
       edge,
       codec,

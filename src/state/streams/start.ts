@@ -238,6 +238,7 @@ function createStreams(
     clock,
     logger,
     bus,
+    versionMismatches: bus.versionMismatches,
     concerns: healthOf(host),
     defaultReplicationFactor: defaultReplicas,
     owners,

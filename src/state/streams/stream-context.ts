@@ -7,6 +7,7 @@ import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/logger.js';
 import type { HeapReading } from '../../cluster/access/heap-guard.js';
 import type { BusApi } from '../../cluster/bus/api.js';
+import type { VersionMismatches } from '../../cluster/bus/event-version.js';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.js';
 import type { NodeHealth } from '../../host/node-health.js';
 import type { ExclusiveTurns } from './consumers/exclusive-turns.js';
@@ -86,6 +87,8 @@ export interface NodeStreamParts {
   readonly metrics: Metrics;
   /** Raises health warnings. */
   readonly concerns: NodeHealth;
+  /** Checks the versions of the typed events that readers get. */
+  readonly versionMismatches: VersionMismatches;
   readonly decoder: ValueDecoder;
   /**
    * A lock that lets an event that is suspected of crashing the process be handled alone, while no other consumer of

@@ -37,11 +37,11 @@ describe('defineEvent', () => {
   it('gives local and remote handlers the same value for a row with class instances', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
-    const placed = defineEvent<unknown>('/placed', { schema: z.object({ link: z.string() }) });
+    const placed = defineEvent('/placed', z.object({ link: z.unknown().pipe(z.string()) }));
     const got: unknown[] = [];
     for (const node of ['a', 'b']) placed.subscribe(cluster.bus(node), ({ value }) => void got.push(value));
     await cluster.sim.runAsync(100);
-    placed.publish(cluster.bus('a'), {}, { link: new URL('https://example.com/'), hash: 'secret' });
+    placed.publish(cluster.bus('a'), {}, { link: new URL('https://example.com/') });
     throws(() => placed.publish(cluster.bus('a'), {}, { link: new Date(0) }), { code: 'invalid-value' });
     await cluster.sim.runAsync(100);
     deepEqual(got, [{ link: 'https://example.com/' }, { link: 'https://example.com/' }]);

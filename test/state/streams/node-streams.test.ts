@@ -10,6 +10,7 @@ import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
 import type { SharedTable } from '../../../src/cluster/table/api.js';
 import type { DataDirectory } from '../../../src/io/storage/data-directory.js';
+import { VersionMismatches } from '../../../src/cluster/bus/event-version.js';
 import { NodeHealth } from '../../../src/host/node-health.js';
 import { LocalStreams } from '../../../src/state/streams/local-streams.js';
 import { NodeStreams } from '../../../src/state/streams/node-streams.js';
@@ -60,6 +61,7 @@ describe('a stream on a single node', () => {
       directory,
     });
     streams = new NodeStreams({
+      versionMismatches: new VersionMismatches(clock, silentLogger),
       isUnresponsive: () => false,
       metrics: noMetrics,
       decoder: createMsgpackCodec().createDecoder(),

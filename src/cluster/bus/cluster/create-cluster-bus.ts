@@ -37,7 +37,7 @@ export interface ClusterBus
   extends
     EventBus,
     Startable,
-    Pick<BusCore, 'bypass' | 'onPublished' | 'followers' | 'setTracing' | 'eachSubscription'> {
+    Pick<BusCore, 'bypass' | 'onPublished' | 'followers' | 'setTracing' | 'eachSubscription' | 'versionMismatches'> {
   /**
    * Creates the drain for the application's subscriptions and responders. `onProgress` is called whenever one of their
    * handlers finishes.

@@ -230,6 +230,7 @@ export class PeerMember implements RouteMember {
   readonly order: number;
   /** Number of members on the node. */
   readonly members: number;
+  readonly version: string | undefined;
   /** The lanes of lossless members. Empty if the members use the shared lane. */
   readonly lanes: readonly RouteLane[];
   /** True if the strategy may choose any member, so that one lane with capacity is enough. */
@@ -245,6 +246,7 @@ export class PeerMember implements RouteMember {
     this.epoch = peer.id.epoch;
     this.order = order;
     this.members = members;
+    this.version = interest.version;
     this.lanes = lanes;
     this.#mayChooseAnyMember = isFreeStrategy(strategy);
     this.#countedGroup = strategy === 'least-pending' ? name : undefined;

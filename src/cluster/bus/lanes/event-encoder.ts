@@ -43,8 +43,9 @@ export class EventEncoder {
   encodePlain(topic: string, numbered: NumberedTopic, value: unknown, withBasic: boolean): OutEvent {
     if (numbered.number === 0) numbered.number = this.#topicIds.number(topic);
     const event = this.#encodePlainWith(this.#valueEncoder, topic, numbered.number, value);
-    if (withBasic)
+    if (withBasic) {
       return { ...event, basic: this.#encodePlainWith(this.#basicValueEncoder, topic, numbered.number, value) };
+    }
     if (event.rest === undefined) event.route = numbered;
     return event;
   }

@@ -1,4 +1,5 @@
 import type { ByteWriter } from '../../../base/bytes.js';
+import { type Backoff, retryDelayMs } from '../../../base/time/backoff.js';
 import { writeLoadRecord } from '../machine/bus-frame.js';
 import { ackDelayMs } from '../machine/receive-window.js';
 
@@ -14,7 +15,8 @@ export class LoadReporter {
   readonly #findLoad: (group: string) => number | undefined;
   /** The last reported load of each watched group. */
   readonly #reported = new Map<string, number>();
-  #pollDelayMs = pollDelayMinMs;
+  /** Number of polls since the last event or change. */
+  #quietPolls = 0;
 
   /** `findLoad` returns `undefined` for a group that has another strategy, or no member on this node. */
   constructor(findLoad: (group: string) => number | undefined) {
@@ -23,16 +25,16 @@ export class LoadReporter {
 
   /** Time until the next poll, or `undefined` if no group is watched. It grows while nothing changes. */
   get pollDelayMs(): number | undefined {
-    return this.#reported.size === 0 ? undefined : this.#pollDelayMs;
+    return this.#reported.size === 0 ? undefined : retryDelayMs(pollBackoff, this.#quietPolls);
   }
 
   /** Called with the groups for which an event has arrived. */
   watch(groups: readonly string[]): void {
     for (const group of groups) {
-      if (this.#reported.size > 0 && this.#reported.has(group)) this.#pollDelayMs = pollDelayMinMs;
+      if (this.#reported.size > 0 && this.#reported.has(group)) this.#quietPolls = 0;
       else if (this.#findLoad(group) !== undefined) {
         this.#reported.set(group, 0);
-        this.#pollDelayMs = pollDelayMinMs;
+        this.#quietPolls = 0;
       }
     }
   }
@@ -40,20 +42,20 @@ export class LoadReporter {
   /** Writes a record for each load that has changed since its last report. */
   poll(records: ByteWriter): void {
     if (this.#reported.size === 0) return;
-    this.#pollDelayMs = Math.min(2 * this.#pollDelayMs, ackDelayMs);
+    this.#quietPolls += 1;
     for (const [group, reported] of this.#reported) {
       const load = this.#findLoad(group) ?? 0;
       if (load === 0) this.#reported.delete(group);
       else this.#reported.set(group, load);
       if (load === reported) continue;
       writeLoadRecord(records, group, load);
-      this.#pollDelayMs = pollDelayMinMs;
+      this.#quietPolls = 0;
     }
   }
 }
 
 /**
- * Delay of the report after an event or a change. Until then the publisher counts an event as pending even if it is
- * finished. A shorter delay would cost more frames.
+ * The first poll follows soon after an event or a change. Until then the publisher counts an event as pending
+ * even if it is finished. A shorter delay would cost more frames.
  */
-const pollDelayMinMs = 5;
+const pollBackoff: Backoff = { backoffMs: 5, backoffMaxMs: ackDelayMs };

@@ -1,5 +1,4 @@
 import type { OutEvent } from './out-event.js';
-import type { OutLane } from './out-lane.js';
 
 /**
  * Joins the events of a burst into a *run*, which each lane to a peer stores, frames and releases as one item. The work
@@ -43,8 +42,13 @@ export class RunBuilder {
   }
 }
 
+/** A peer with the methods of its `OutLane` that concern runs. */
 interface LaneOwner {
-  readonly shared: OutLane;
+  readonly shared: {
+    findNewestUnsent(): OutEvent | undefined;
+    countRoomInNewest(): number;
+    extendNewest(count: number, bytes: number): void;
+  };
 }
 
 interface OpenRun {

@@ -86,6 +86,8 @@ export interface GroupInterest {
   /** Creation number of the node's oldest member. A smaller number is older. */
   readonly order: number;
   readonly members: number;
+  /** The version of the typed event that the group's first member has subscribed to. */
+  readonly version?: string;
 }
 
 /** A subscription with its own lane. */
@@ -112,9 +114,13 @@ export function writePatternInterest(interest: PatternInterest): Uint8Array {
   // Optional flag bytes, one for the row and one for each group. Older releases stop reading before them.
   const flags = [interest.isUnsure, ...interest.groups.map(({ hasOldName }) => hasOldName)];
   const { ids = [] } = interest;
-  if (flags.includes(true) || ids.length > 0) for (const flag of flags) writer.u8(flag === true ? 1 : 0);
-  if (ids.length > 0) writer.varint(ids.length);
+  // The ids and then the versions follow. Each of these parts is written if it, or a later one, has content.
+  const hasVersions = interest.groups.some(({ version }) => version !== undefined);
+  const hasIds = hasVersions || ids.length > 0;
+  if (hasIds || flags.includes(true)) for (const flag of flags) writer.u8(flag === true ? 1 : 0);
+  if (hasIds) writer.varint(ids.length);
   for (const id of ids) writer.text(id);
+  if (hasVersions) for (const { version = '' } of interest.groups) writer.text(version);
   return writer.take();
 }
 
@@ -133,18 +139,21 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
     const strategy = groupStrategies[reader.u8()];
     const order = reader.varint();
     const members = reader.varint();
-    // A group with an unknown strategy keeps its place as `undefined`, because the flag bytes below are positional.
+    // A group with an unknown strategy keeps its place as `undefined`, because the flags and versions below are positional.
     parsedGroups.push(strategy && { name, strategy, order, members: Math.max(1, members) });
   }
   if (!reader.ok) return undefined;
   const readFlag = (): boolean => reader.remaining > 0 && (reader.u8() & 1) === 1;
   const isUnsure = readFlag();
-  const groups: GroupInterest[] = [];
-  for (const group of parsedGroups) {
-    const hasOldName = readFlag();
-    if (group !== undefined) groups.push(hasOldName ? { ...group, hasOldName } : group);
-  }
+  const oldNameFlags = parsedGroups.map(readFlag);
   const ids = readIds(reader);
+  const groups: GroupInterest[] = [];
+  for (const [index, group] of parsedGroups.entries()) {
+    const version = reader.remaining > 0 ? reader.text(nameBytesMax) : '';
+    if (group === undefined) continue;
+    const hasOldName = oldNameFlags[index] === true;
+    groups.push({ ...group, ...(hasOldName && { hasOldName }), ...(version !== '' && { version }) });
+  }
   return { plain: ungroupedCount, groups, ...(isUnsure && { isUnsure }), ...(ids && { ids }) };
 }
 

@@ -113,6 +113,7 @@ function openLane(
       },
       onError: (error) => assert.ifError(error),
       onEvent: () => gates[next++] ?? handledCode.done,
+      findLoad: () => undefined,
       onGap: () => assert.fail('a gap'),
       onMalformed: () => assert.fail('malformed'),
       onSkipped: () => assert.fail('skipped'),

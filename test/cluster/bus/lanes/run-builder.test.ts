@@ -69,8 +69,9 @@ async function play(seed: number, options: TestClusterOptions): Promise<readonly
     }
     if (step === 1) cluster.hub.cut('a', 'b');
     for (let burst = 0; burst < 3; burst += 1) publishBurst(`/t/${random.below(2)}`);
-    if (step === 2)
+    if (step === 2) {
       logs.a.push(JSON.stringify(bus.links().map(({ sent, dropped, inFlight }) => [sent, dropped, inFlight])));
+    }
     await cluster.sim.runAsync(300);
     if (step === 1) cluster.hub.heal('a', 'b');
   }

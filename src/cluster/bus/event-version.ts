@@ -1,0 +1,102 @@
+/**
+ * Compares the version of a typed event with that of its receiver, whose schema would silently drop the fields that a
+ * later version has added. `defineEvent` sends the version in a header, and passes its own to `subscribe`, `observe` and
+ * the readers of streams in an internal option.
+ */
+import type { Clock, MonotonicMs } from '../../base/clock.js';
+import { BoundedMap } from '../../base/collections/bounded-map.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { satisfiesVersion } from '../rpc/machine/versions.js';
+import type { BusEvent } from './api.js';
+import {
+  type EventConversion,
+  findConversion,
+  type ReceiverVersion,
+  receiverKey,
+  versionHeader,
+} from './event-conversion.js';
+
+/** A receiver has got an event of a version that its own does not satisfy. */
+export interface VersionMismatch {
+  /** The topic of the definition, with `*` for each placeholder. */
+  readonly event: string;
+  readonly published: string;
+  /** The version of the receiver's definition, or `none`. */
+  readonly subscribed: string;
+}
+
+/** Returns the version of a receiver's definition, if the options come from `defineEvent`. */
+export function findReceiverVersion(options: object): ReceiverVersion | undefined {
+  return Reflect.get(options, receiverKey);
+}
+
+/** Returns the version with which an event was published. */
+export function findEventVersion(headers: Readonly<Record<string, string>> | undefined): string | undefined {
+  return headers?.[versionHeader]?.split(' ', 1)[0];
+}
+
+/** Whether a receiver of version `subscribed` knows all fields of version `published`. One without a version may not. */
+export function canRead(subscribed: string | undefined, published: string): boolean {
+  return subscribed !== undefined && satisfiesVersion(subscribed, published);
+}
+
+/** The recent version mismatches of a node, for its log and its health check. */
+export class VersionMismatches {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #recent = new BoundedMap<string, { readonly mismatch: VersionMismatch; seenAt: MonotonicMs }>(mismatchesMax);
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  list(): readonly VersionMismatch[] {
+    return [...this.#recent].flatMap(([, { mismatch, seenAt }]) => (this.#isRecent(seenAt) ? mismatch : []));
+  }
+
+  /** Records an event that the receiver may not fully understand. Throws `incompatible` if the receiver refuses it. */
+  check({ pattern, version, isStrict }: ReceiverVersion, { headers }: BusEvent): void {
+    const published = findEventVersion(headers);
+    if (published === undefined || canRead(version, published)) return;
+    // Rules and handlers may copy the headers of an event to another one, to which the version does not apply.
+    if (headers[versionHeader] !== `${published} ${pattern}`) return;
+    const subscribed = version ?? 'none';
+    this.#record({ event: pattern, published, subscribed });
+    if (!isStrict) return;
+    throw new ClusterError('incompatible', `${pattern} has version ${published}, but its receiver has ${subscribed}`);
+  }
+
+  /** Returns the conversion in the options of a stream's reader, extended by `check`. */
+  findCheckedConversion(options: object): EventConversion | undefined {
+    const [convert, receiver] = [findConversion(options), findReceiverVersion(options)];
+    if (convert === undefined || receiver === undefined) return convert;
+    return (event) => {
+      this.check(receiver, event);
+      return convert(event);
+    };
+  }
+
+  #record(mismatch: VersionMismatch): void {
+    const key = `${mismatch.published} ${mismatch.subscribed} ${mismatch.event}`;
+    const known = this.#recent.get(key);
+    if (known !== undefined && this.#isRecent(known.seenAt)) {
+      known.seenAt = this.#clock.now();
+      return;
+    }
+    this.#recent.set(key, { mismatch, seenAt: this.#clock.now() });
+    const text = 'events have a version whose fields their receiver may not know: deploy receivers before publishers';
+    this.#logger.warn(text, { ...mismatch });
+  }
+
+  #isRecent(seenAt: MonotonicMs): boolean {
+    return this.#clock.now() - seenAt < recentMs;
+  }
+}
+
+/** A mismatch ends after this time without another such event. */
+const recentMs = 600_000;
+
+/** The versions come from publishers, so their number must be bounded. A deploy has only a few. */
+const mismatchesMax = 100;
