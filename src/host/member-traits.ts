@@ -3,6 +3,7 @@
  * up and what its release supports.
  */
 import { traitPrefix } from '../cluster/link/api.js';
+import { byHello, findMissingCapability } from './capabilities.js';
 import type { ClusterParts } from './cluster-parts.js';
 
 /** Announced by a node with a data directory. Its services would reveal this too, but only later in its start. */
@@ -19,6 +20,25 @@ export const partitionsCapability = 'partitions-1';
 
 /** Capability: the node finds the runs of a job in a stream. */
 export const jobStreamsCapability = 'job-streams-1';
+
+/** Capability: the node obeys the pause of a job, and can remove runs from a job's stream and store large ones in it. */
+export const jobControlsCapability = 'job-controls-1';
+
+/** Capability: the node's voter reads the commits that are exempt from the size limit of the registry. */
+export const exemptCommitsCapability = 'exempt-commits-1';
+
+/** Returns the other live members that lack a capability. `ifUnlinked` is assumed of a member without a link. */
+export function findMembersWithout(
+  { membership, links }: Pick<ClusterParts, 'membership' | 'links'>,
+  capability: string,
+  ifUnlinked: 'capable' | 'lacking',
+): readonly string[] {
+  const others = membership.members().filter(({ name, epoch, status }) => {
+    // With a static member list, a member that has never been seen has the epoch 0.
+    return epoch > 0 && (status === 'alive' || status === 'suspect') && name !== membership.self.name;
+  });
+  return findMissingCapability(others, byHello(links, capability, ifUnlinked));
+}
 
 /**
  * Returns the other live members that have a data directory, or that have no link yet and so may have one. Linked nodes

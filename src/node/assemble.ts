@@ -21,6 +21,8 @@ import { clockCapability } from '../host/clock-watch.js';
 import {
   replicationCapability,
   dataDirectoryCapability,
+  exemptCommitsCapability,
+  jobControlsCapability,
   jobStreamsCapability,
   objectHeadersCapability,
   partitionsCapability,
@@ -340,6 +342,8 @@ function createLinks(
         objectHeadersCapability,
         partitionsCapability,
         jobStreamsCapability,
+        jobControlsCapability,
+        exemptCommitsCapability,
         `${labelCapability}${options.label}`,
         ...(isOwnAddress && options.nodes === undefined ? [ownAddressCapability] : []),
         ...(options.data === undefined ? [] : [dataDirectoryCapability]),

@@ -64,6 +64,7 @@ export const operations = [
     summary: 'write a key',
     input: fields({ ...keyFields, value: required('its value') }),
     http: 'POST /api/registry/put',
+    recorded: { isFrequent: true },
     handleHttp: async ({ path, value, ...condition }, { api }) => ({
       revision: await api(registry).put(checkNotSecret(path), value, condition),
     }),
@@ -74,6 +75,7 @@ export const operations = [
     summary: 'delete one key',
     input: fields(keyFields),
     http: 'POST /api/registry/delete',
+    recorded: { isFrequent: true },
     handleHttp: ({ path, ...condition }, { api }) => api(registry).delete(checkNotSecret(path), condition),
     commands: ['registry delete'],
   }),
@@ -88,6 +90,7 @@ export const operations = [
       ),
     }),
     http: 'POST /api/registry/lock',
+    recorded: { isFrequent: true },
     audit: ['name'],
     handleHttp: async ({ name, sessionMs }, { api, caller }) =>
       (await api(registry).load()).lent.enter(caller.name, name, sessionMs),
@@ -107,6 +110,7 @@ export const operations = [
     summary: 'release a lock, or a place in its queue',
     input: lockHandle,
     http: 'POST /api/registry/unlock',
+    recorded: { isFrequent: true },
     audit: ['name'],
     handleHttp: async (input, { api, caller }) => (await api(registry).load()).lent.leave(caller.name, input),
   }),

@@ -16,6 +16,7 @@ import type { SharedTable } from '../../cluster/table/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
 import type { RegistryHostOptions, Voters } from './node-registry.js';
 import { type Concern, healthOf } from '../../host/node-health.js';
+import { exemptCommitsCapability, findMembersWithout } from '../../host/member-traits.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
 import { noteOpening } from '../../host/readiness.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -64,6 +65,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
       random: random.fork('registry'),
       dial: dialOverLinks(clock, (address) => parts.links.direct.dial(address)),
       announcedVoters: () => voterRows.addresses(),
+      doAllMembersReadExemptCommits: () => findMembersWithout(parts, exemptCommitsCapability, 'lacking').length === 0,
       snapshotBytes: 0x80_0000,
     },
     (status) => voterRows.announce(status),

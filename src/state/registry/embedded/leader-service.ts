@@ -1,3 +1,4 @@
+import { admit, isNearlyFull, nearlyFullPercent } from '../machine/admission.js';
 import type { RaftMachine } from '../machine/raft/raft-machine.js';
 import { type Outcome, type ReplicatedState, stateLimits } from '../machine/replicated-state.js';
 import { type Command, type CommandBatch, encodeCommands, type Query } from '../machine/requests.js';
@@ -13,6 +14,10 @@ import type { VoterDeps } from './voter-deps.js';
 const refusals = {
   overloaded: { code: 'overloaded', message: 'too many writes wait for the disks of the voters' },
   full: { code: 'disk-full', message: `the registry has reached ${stateLimits.bytesMax / 0x10_0000} MiB: delete keys` },
+  nearlyFull: {
+    code: 'overloaded',
+    message: `the registry is over ${nearlyFullPercent} % full, so no job accepts new runs: try later, or remove runs`,
+  },
   forgotten: { code: 'link-lost', message: 'the registry no longer knows whether this write has happened' },
 } as const;
 
@@ -29,12 +34,19 @@ export class LeaderService {
   readonly #machine: RaftMachine;
   readonly #state: ReplicatedState;
   readonly #deadlines: SessionDeadlines;
+  readonly #doAllVotersRespond: () => boolean;
   /** Proposed batches that wait to be committed, by log index. */
   readonly #proposed = new Map<number, readonly [Caller, CommandBatch]>();
   /** Queries that wait for a majority to confirm the leadership, by read id. */
   readonly #reads = new Map<number, readonly [Caller, readonly Query[]]>();
 
-  constructor(deps: VoterDeps, machine: RaftMachine, state: ReplicatedState, group: string) {
+  constructor(
+    deps: VoterDeps,
+    machine: RaftMachine,
+    state: ReplicatedState,
+    { group, doAllVotersRespond }: { readonly group: string; readonly doAllVotersRespond: () => boolean },
+  ) {
+    this.#doAllVotersRespond = doAllVotersRespond;
     this.#deps = deps;
     this.#machine = machine;
     this.#state = state;
@@ -43,6 +55,23 @@ export class LeaderService {
   }
 
   propose(caller: Caller, batch: CommandBatch, bytes: Uint8Array): void {
+    const { store } = this.#state;
+    if (!isNearlyFull(store)) return this.#append(caller, batch, bytes);
+    // A voter of 0.3.0 cannot read an exempt commit, and the release of a silent voter is unknown.
+    const mayExempt = this.#deps.doAllMembersReadExemptCommits() && this.#doAllVotersRespond();
+    for (const command of batch.commands) {
+      const admission = command.type === 'commit' ? admit(store, command.commit) : 'ordinary';
+      if (admission === 'refused') {
+        caller.fail(command.id, refusals.nearlyFull);
+        continue;
+      }
+      const isExempt = command.type === 'commit' && admission === 'exempt' && mayExempt;
+      const single = { ...batch, commands: [isExempt ? { ...command, isExempt } : command] };
+      for (const entry of encodeCommands(single)) this.#append(caller, single, entry);
+    }
+  }
+
+  #append(caller: Caller, batch: CommandBatch, bytes: Uint8Array): void {
     const index = this.#machine.propose(bytes);
     // A number is the log index of the new entry. Anything else is a refusal.
     if (typeof index === 'number') this.#proposed.set(index, [caller, batch]);

@@ -3,6 +3,7 @@
  * the registry by Raft, and it works only while a majority of them respond.
  */
 import type { Concern, HealthFinding } from '../../../host/node-health.js';
+import { nearlyFullPercent } from '../machine/admission.js';
 import type { Voter } from '../machine/raft/raft-entry.js';
 import { stateLimits } from '../machine/replicated-state.js';
 import type { Reachability } from './voter-peers.js';
@@ -64,8 +65,15 @@ export function compareVoters(
 /** Reports when the total size of all keys and values nears or reaches its limit. */
 export function checkRegistrySize(bytes: number): readonly HealthFinding[] {
   const percent = Math.floor((100 * bytes) / stateLimits.bytesMax);
-  if (percent < 80) return [];
+  if (percent < nearlyFullPercent) return [];
   const finding = { subject: 'size of the registry', remedy: 'Delete keys, resources or runs of jobs.' };
-  if (percent < 100) return [{ ...finding, kind: 'notice', message: `It is at ${percent} % of its limit.` }];
+  if (percent < 100)
+    return [
+      {
+        ...finding,
+        kind: 'notice',
+        message: `It is at ${percent} % of its limit, so jobs cannot store new runs in it.`,
+      },
+    ];
   return [{ ...finding, kind: 'stopped', message: 'It has reached its limit, so the registry refuses writes.' }];
 }

@@ -61,7 +61,7 @@ export class KeyStore {
 
   /** Applies a commit and returns its revision, or 0 if a condition fails or a session does not exist. */
   commit(commit: RegistryCommit): number {
-    if (!this.#allows(commit)) return 0;
+    if (!this.allows(commit)) return 0;
     this.#revision += 1;
     const revision = this.#revision;
     const changes: RegistryChange[] = [];
@@ -94,7 +94,18 @@ export class KeyStore {
     if (paths.length > 0) this.commit({ writes: paths.map((path) => ({ type: 'delete', path })) });
   }
 
-  #allows({ conditions, writes }: RegistryCommit): boolean {
+  /** By how many bytes a commit would grow the store. Negative if it would free space. */
+  measureGrowth({ writes }: RegistryCommit): number {
+    let growth = 0;
+    for (const write of writes) {
+      const old = this.#tree.get(write.path);
+      growth += (write.type === 'put' ? entryBytes(write) : 0) - (old === undefined ? 0 : entryBytes(old));
+    }
+    return growth;
+  }
+
+  /** Whether the conditions of a commit hold, and its sessions exist. */
+  allows({ conditions, writes }: RegistryCommit): boolean {
     for (const { path, revision } of conditions ?? []) {
       if ((this.#tree.get(path)?.revision ?? 0) !== revision) return false;
     }
@@ -117,6 +128,6 @@ export class KeyStore {
   }
 }
 
-function entryBytes({ path, value }: RegistryEntry): number {
+function entryBytes({ path, value }: Pick<RegistryEntry, 'path' | 'value'>): number {
   return utf8Length(path) + utf8Length(value) + 64;
 }

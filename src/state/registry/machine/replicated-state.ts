@@ -130,7 +130,9 @@ export class ReplicatedState {
   }
 
   #run(client: string, command: Command): number | 'full' {
-    if (command.type === 'commit') return this.#hasSpace(command.commit) ? this.store.commit(command.commit) : 'full';
+    if (command.type === 'commit') {
+      return command.isExempt === true || this.#hasSpace(command.commit) ? this.store.commit(command.commit) : 'full';
+    }
     if (command.type === 'open') this.store.openSession(sessionId(client, command.id), command.sessionMs);
     else this.store.closeSession(command.session);
     return 1;
@@ -138,7 +140,7 @@ export class ReplicatedState {
 
   /**
    * Whether a commit is allowed at the current size. Deletes always are. Ephemeral keys have a 25% reserve, so that
-   * locks still work in a full registry.
+   * locks still work in a full registry. This rule must never change, because stored logs are replayed with it.
    */
   #hasSpace({ writes }: RegistryCommit): boolean {
     const usage = this.store.bytes / stateLimits.bytesMax;

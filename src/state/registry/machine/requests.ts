@@ -19,6 +19,8 @@ export type Command =
       readonly id: number;
       readonly commit: RegistryCommit;
       readonly listPath: string | undefined;
+      /** Set by the leader for a commit that is applied even if the registry is full; see `admission.ts`. */
+      readonly isExempt?: true;
     }
   | { readonly type: 'open'; readonly id: number; readonly sessionMs: number }
   | { readonly type: 'close'; readonly id: number; readonly session: string };
@@ -65,7 +67,8 @@ export interface Query {
   readonly revision: number;
 }
 
-const commandTypes = ['commit', 'open', 'close'] as const;
+/** Voters up to 0.3.0 cannot read `exempt-commit`. */
+const commandTypes = ['commit', 'open', 'close', 'exempt-commit'] as const;
 /** Once a message has reached this size, further commands go into the next one. */
 const batchBytes = 0x4_0000;
 
@@ -124,7 +127,8 @@ export function decodeQueries(bytes: Uint8Array): readonly Query[] | undefined {
 }
 
 function writeCommand(writer: ByteWriter, command: Command): void {
-  writer.u8(commandTypes.indexOf(command.type));
+  const isExempt = command.type === 'commit' && command.isExempt === true;
+  writer.u8(commandTypes.indexOf(isExempt ? 'exempt-commit' : command.type));
   writer.varint(command.id);
   if (command.type === 'open') writer.varint(command.sessionMs);
   else if (command.type === 'close') writer.text(command.session);
@@ -138,6 +142,9 @@ function readCommand(reader: ByteReader): Command {
   const type = commandTypes[reader.u8()];
   const id = reader.varint();
   if (type === 'commit') return { type, id, commit: readCommit(reader), listPath: readOptional(reader) };
+  if (type === 'exempt-commit') {
+    return { type: 'commit', id, commit: readCommit(reader), listPath: readOptional(reader), isExempt: true };
+  }
   if (type === 'open') return { type, id, sessionMs: reader.varint() };
   if (type === undefined) reader.fail();
   return { type: 'close', id, session: reader.text(nameBytesMax) };

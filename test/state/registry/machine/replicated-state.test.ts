@@ -90,7 +90,7 @@ describe('protocol/registry/replicated-state', () => {
     assert.equal(run(state, toCommand(put, 2)), 'forgotten');
   });
 
-  it('accepts only deletions and ephemeral keys when it is full @slow', () => {
+  it('accepts only deletions, ephemeral keys and exempt commits when it is full @slow', () => {
     const state = new ReplicatedState();
     const value = '温'.repeat(349_525);
     for (let id = 0; id < 128; id += 1) run(state, toCommand({ ...put, path: `/${id}`, value }, id));
@@ -99,6 +99,13 @@ describe('protocol/registry/replicated-state', () => {
     assert.deepEqual(
       later.map((write, place) => run(state, toCommand(write, 200 + place))),
       ['full', 129, 130, 131],
+    );
+    run(state, toCommand({ ...put, path: '/0', value }, 300));
+    const exempt = { type: 'commit', id: 302, commit: { writes: [put] }, listPath: undefined, isExempt: true } as const;
+    const [bytes = assert.fail()] = encodeCommands({ ...origin, commands: [toCommand(put, 301), exempt] });
+    assert.deepEqual(
+      decodeCommands(bytes)?.commands.map((command) => run(state, command)),
+      ['full', 133],
     );
   });
 });
