@@ -79,14 +79,20 @@ export interface ChunkSource {
  *
  * - `done` acknowledges the event, and with `upTo` all events up to the sequence.
  * - `later` requests a redelivery. With `isStopping`, no handler has seen the event, and the member wants no more.
- *   Older releases do not read this flag.
+ *   `error` says why the handler failed, for the dead letter after a last attempt. Older releases read neither.
  * - `never` sends the event to the dead-letter stream.
  * - `working` restarts the acknowledgement deadline. With `beginsTurn`, it reports that the member is ready to handle
  *   an event alone, as `Deliveries.needsTurn` has demanded.
  */
 export type Settlement =
   | { readonly kind: 'done'; readonly sequence: number; readonly upTo?: boolean }
-  | { readonly kind: 'later'; readonly sequence: number; readonly delayMs?: number; readonly isStopping?: boolean }
+  | {
+      readonly kind: 'later';
+      readonly sequence: number;
+      readonly delayMs?: number;
+      readonly isStopping?: boolean;
+      readonly error?: string;
+    }
   | { readonly kind: 'never'; readonly sequence: number; readonly reason: string }
   | { readonly kind: 'working'; readonly sequence: number; readonly beginsTurn?: boolean };
 

@@ -1,6 +1,7 @@
 import type { Delivery, StreamEvent } from '../api.js';
 import { assert } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
+import { errorToLine, toErrorRecord } from '../../../base/error-record.js';
 import { every } from '../../../base/time/every.js';
 import { checkInteger } from '../../../base/option-checks.js';
 import type { MemberSession } from './member-session.js';
@@ -10,6 +11,11 @@ import { findGivenMs } from '../../../config/given-time.js';
 
 /** Longest redelivery delay that a program may request: about 23 days, just below the limit of a timer. */
 const laterMsMax = 2_000_000_000;
+
+/** The settlement of an event whose handler has thrown. */
+export function toFailure(sequence: number, thrown: unknown): Settlement {
+  return { kind: 'later', sequence, error: errorToLine(toErrorRecord(thrown)) };
+}
 
 /**
  * The event object that a program gets from a consumer. Its methods _settle_ the event, which reports the result to the
@@ -71,6 +77,12 @@ export class ConsumedEvent implements Delivery {
       // `isStopping` hands the event back without counting the attempt.
       return isTaken ? undefined : settle({ kind: 'later', sequence, delayMs: 0, isStopping: true });
     };
+  }
+
+  /** Like `later`, but after the last attempt the dead letter names the error. */
+  static fail(event: StreamEvent, thrown: unknown): Promise<void> {
+    assert(#session in event, 'a consumer gives events that can be settled');
+    return event.#session.settle(toFailure(event.sequence, thrown));
   }
 
   done(): Promise<void> {

@@ -354,7 +354,7 @@ export class ConsumerCoordinator {
     }
     this.#isDirty = true;
     if (settlement.kind === 'later' && settlement.isStopping === true) machine.giveBack(sequence, member);
-    else if (settlement.kind === 'later') machine.later(this.#now(), sequence, settlement.delayMs, this.#effects);
+    else if (settlement.kind === 'later') machine.later(this.#now(), sequence, settlement, this.#effects);
     else if (settlement.kind === 'never') machine.never(sequence, settlement.reason, this.#effects);
     else if (settlement.upTo === true) {
       const last = Math.min(sequence, this.#parts.log.next - 1);

@@ -8,7 +8,7 @@ import type { HandledEvent, HandleOptions, StreamEvent } from '../api.js';
 import type { Latency } from '../../../io/metrics/latency.js';
 import { messagingAttributes } from '../../../io/metrics/tracing.js';
 import { runOutside } from '../../../io/nodejs/async-context.js';
-import { ConsumedEvent } from './consumed-event.js';
+import { ConsumedEvent, toFailure } from './consumed-event.js';
 import { consumerMetrics } from './consumer-metrics.js';
 import { MemberSession, type SessionUser } from './member-session.js';
 import { consumersOf, type RunningConsumer, type RunningConsumers } from '../../../host/running-consumers.js';
@@ -243,7 +243,7 @@ export class ConsumerHandler implements SessionUser, RunningConsumer {
       attempt,
       ...thrownToFields(error),
     });
-    this.#settle({ kind: 'later', sequence });
+    this.#settle(toFailure(sequence, error));
   }
 
   #settle(settlement: Settlement): void {

@@ -95,9 +95,9 @@ export class NodeConsumer implements StreamConsumer {
           ...fields,
           ...thrownToFields(thrown),
         });
-        event
-          .later()
-          .catch((error: unknown) => logger.info('events were not acknowledged and come again', { ...fields, error }));
+        ConsumedEvent.fail(event, thrown).catch((error: unknown) =>
+          logger.info('events were not acknowledged and come again', { ...fields, error }),
+        );
       }
     }
   }

@@ -353,12 +353,18 @@ export class ConsumerMachine {
     this.skipTo(sequence + 1);
   }
 
-  /** Schedules a redelivery after `delayMs`, or after the default backoff. */
-  later(now: number, sequence: number, delayMs: number | undefined, effects: ConsumerEffects): void {
+  /** Schedules a redelivery after `delayMs`, or after the default backoff. `error` says why the handler failed. */
+  later(
+    now: number,
+    sequence: number,
+    { delayMs, error }: { readonly delayMs?: number | undefined; readonly error?: string | undefined },
+    effects: ConsumerEffects,
+  ): void {
     const item = this.#bySequence.get(sequence);
     if (item?.state !== 'flying') return;
     item.crashes = 0;
-    this.#redeliver(now, item, { delayMs, reason: 'its handler failed' }, effects);
+    const reason = error === undefined ? 'its handler failed' : `its handler failed: ${error}`;
+    this.#redeliver(now, item, { delayMs, reason }, effects);
   }
 
   /**

@@ -141,12 +141,15 @@ describe('a consumer handler', () => {
     await cluster.settle(jobs.append('next', { key: 'k' }));
     const seen: unknown[] = [];
     jobs.consumer('worker', { retry: { backoff: '1ms' } }).handle(({ value }) => {
-      if (seen.push(value) <= 10) throw new Error('no');
+      if (seen.push(value) <= 10) throw new TypeError('no', { cause: new Error('refused') });
     });
     await cluster.until(() => seen.includes('next'));
     const [letter] = await read(await open('home', 'jobs.dead.worker'));
     assert.ok(letter?.key !== undefined);
-    assert.deepEqual([letter.topic, letter.headers['dead-letter-reason']], ['/a', 'its handler failed']);
+    assert.deepEqual(
+      [letter.topic, letter.headers['dead-letter-reason']],
+      ['/a', 'its handler failed: TypeError: no, caused by Error: refused'],
+    );
     assert.equal((await read(jobs))[0]?.value, 'bad');
     await cluster.settle(jobs.append(letter.value, { topic: letter.topic, key: letter.key }));
     await cluster.until(() => seen.length === 12);

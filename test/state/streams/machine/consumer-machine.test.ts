@@ -91,7 +91,7 @@ describe('ConsumerMachine', () => {
     }
     machine.deliver(0, out);
     assert.deepEqual(out.take(), ['1#1 to 1', '3#1 to 1']);
-    machine.later(0, 1, undefined, out);
+    machine.later(0, 1, {}, out);
     machine.deliver(0, out);
     assert.deepEqual(out.take(), []);
     assert.equal(machine.nextMs, 10);
@@ -118,12 +118,12 @@ describe('ConsumerMachine', () => {
     machine.stillWorking(1500, 1);
     machine.tick(2010, out);
     assert.equal(machine.nextMs, 2500);
-    machine.later(2010, 1, undefined, out);
+    machine.later(2010, 1, {}, out);
     assert.equal(machine.nextMs, 2030);
     machine.tick(2030, out);
     machine.deliver(2030, out);
     assert.deepEqual(out.take(), ['1#1 to 1', '1#2 to 1', '1#3 to 1']);
-    machine.later(2030, 1, 5, out);
+    machine.later(2030, 1, { delayMs: 5 }, out);
     assert.deepEqual(out.take(), ['bury 1#3: its handler failed']);
     assert.equal(machine.done(1, out), true);
     assert.deepEqual([machine.position, machine.deadLettered, machine.redelivered], [2, 1, 2]);
@@ -198,7 +198,7 @@ describe('ConsumerMachine', () => {
           (seed) => machine.done(pick(seed % 6), out),
           (seed) => {
             release(pick(seed));
-            machine.later(now, pick(seed), seed % 2 === 0 ? undefined : 7, out);
+            machine.later(now, pick(seed), seed % 2 === 0 ? {} : { delayMs: 7 }, out);
           },
           (seed) => {
             const sequence = pick(seed);
