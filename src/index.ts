@@ -246,8 +246,11 @@ export type {
   JobStatus,
   JobTime,
   JobWaitOptions,
+  NewJobRun,
   TypedJobStart,
 } from './features/jobs/api.js';
+export { RetryLaterError, UnrecoverableError } from './features/jobs/api/job-errors.js';
+export type { ErrorRecord } from './base/error-record.js';
 
 // Registry and shared data
 export type {

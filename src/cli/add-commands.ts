@@ -52,7 +52,7 @@ export function addCommands(
   for (const [entry, heading] of sortIntoSections(commandSections, entries, ({ usage }) => usage.split(' ')[0])) {
     // Splits a usage such as `rule try <file>` into its group, `rule`, and the command with its arguments. The group of
     // a top-level command is ''.
-    const [, groupPath = '', commandUsage = ''] = /^(?:([a-z ]+) )?([a-z]+(?: [<[].*)?)$/.exec(entry.usage) ?? [];
+    const [, groupPath = '', commandUsage = ''] = /^(?:([a-z ]+) )?([a-z-]+(?: [<[].*)?)$/.exec(entry.usage) ?? [];
     const parser = must(groups.get(groupPath), `a group before ${entry.usage}`)
       .command(commandUsage)
       .description(entry.summary);

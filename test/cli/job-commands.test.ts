@@ -30,7 +30,10 @@ describe('commands for jobs', () => {
     assert.match(await run('start', 'a/b', 'x'), /knows this id already/);
     await run('start', 'a/b', 'y', '--delay', '1h');
     assert.equal(await run('ls'), 'exit 0\na/b on no node: 2 delayed');
-    assert.equal(await run('info', 'a/b', 'x'), 'exit 0\nx delayed until 2999-01-01T00:00:00.000Z\ninput   {"n":2}');
+    assert.match(
+      await run('info', 'a/b', 'x'),
+      /^exit 0\nx delayed until 2999-01-01T00:00:00.000Z\ncreated \S+\ninput {3}\{"n":2\}$/,
+    );
     assert.match(await run('ls', 'a/b', '--limit', '1'), /^exit 0\nx delayed .*\nthere are more runs/);
     assert.match(await run('cancel', 'a/b', 'x'), /^exit 0\nx cancelled at \S+$/);
     assert.match(
@@ -40,7 +43,10 @@ describe('commands for jobs', () => {
     await node.jobs.define<{ n: number }>('a/b', {}, ({ input }) => input.n * 2);
     assert.match(await run('retry', 'a/b', 'x'), /^exit 0/);
     await node.jobs.wait('a/b', 'x');
-    assert.match(await run('info', 'a/b', 'x'), /^exit 0\nx done at \S+, attempt 1 on home\nresult {2}4$/);
+    assert.match(
+      await run('info', 'a/b', 'x'),
+      /^exit 0\nx done at \S+, attempt 1 on home\ncreated \S+\nstarted \S+\nresult {2}4$/,
+    );
     assert.equal(await run('ls'), 'exit 0\na/b on home: 1 delayed, 1 done');
     assert.equal(await run('start', 'a/b', 'z', '--delay', '1h'), 'exit 0\nthe run is stored');
   });
@@ -50,6 +56,25 @@ describe('commands for jobs', () => {
     await run('start', 'fax', 'y', '--priority', '3');
     const [, cursor = ''] = /--after (\S+)/.exec(await run('ls', 'fax', '--limit', '1')) ?? [];
     assert.equal(await run('ls', 'fax', '--after', cursor), 'exit 0\ny waiting, priority 3');
+  });
+
+  it('pause a job, show why a run has failed, and change all runs of a state', async () => {
+    await node.jobs.define('hook', {}, () => Promise.reject(new TypeError('failed', { cause: new Error('refused') })));
+    assert.match(await run('pause', 'hook'), /^exit 0\nthe job is paused/);
+    const [, id = ''] = /the run (\w{32}) is stored/.exec(await run('add', 'hook', '7')) ?? [];
+    assert.match(await run('ls'), /hook on home, paused: 1 waiting/);
+    assert.equal(await run('cancel-all', 'hook', '--state', 'waiting'), 'exit 0\nwaiting runs cancelled: 1');
+    assert.equal(await run('retry-all', 'hook', '--state', 'cancelled', '--json'), 'exit 0\n{"count":1}');
+    assert.equal(await run('resume', 'hook'), 'exit 0\nthe job is resumed');
+    await node.jobs.wait('hook', id);
+    assert.match(
+      await run('info', 'hook', id),
+      /: failed, caused by Error: refused\n.*error {3}TypeError: failed\n +at /s,
+    );
+    assert.equal(await run('start', 'hook', id, '--reuse-id', '--delay', '1h'), 'exit 0\nthe run is stored');
+    assert.equal(await run('remove-all', 'hook', '--state', 'delayed'), 'exit 0\ndelayed runs removed: 1');
+    assert.match(await run('remove-all', 'hook'), /^exit 2\n.*state/);
+    assert.match(await run('remove-all', 'hook', '--state', 'running'), /^exit 2\n.*state/);
   });
 
   it('explain their errors', async () => {

@@ -3,8 +3,9 @@
  * on one of the nodes.
  */
 import type { VNode } from 'preact';
-import type { JobSummary } from '../../src/features/jobs/api.js';
-import { listStates, toListState } from '../../src/features/jobs/job-states.js';
+import { errorToLines } from '../../src/base/error-record.js';
+import type { JobInfo, JobSummary } from '../../src/features/jobs/api.js';
+import { type BulkAction, bulkStates, listStates, toListState } from '../../src/features/jobs/job-states.js';
 import { address } from '../data/addresses.js';
 import { post, useApi } from '../data/api.js';
 import type { ViewProps } from '../data/cluster.js';
@@ -23,14 +24,15 @@ const refreshMs = 15_000;
 /** Shows all jobs, or the runs of one job. */
 export function Jobs({ session }: ViewProps): VNode {
   const name = parameter('job');
-  return name === '' ? <JobList /> : <Runs name={name} mayChange={session.manage.includes('registry')} />;
+  const mayChange = session.manage.includes('registry');
+  return name === '' ? <JobList mayChange={mayChange} /> : <Runs name={name} mayChange={mayChange} />;
 }
 
 function countOf(state: keyof JobSummary['runs']): (job: JobSummary) => number | string {
   return ({ runs, error }) => (error === undefined ? runs[state] : '?');
 }
 
-function JobList(): VNode {
+function JobList({ mayChange }: { mayChange: boolean }): VNode {
   // Do not poll, because counting reads all runs from the registry. With `partial`, a job whose runs cannot be counted
   // is returned with an `error`, instead of failing the request.
   const loaded = useApi(address('jobs', { partial: true }), 0);
@@ -54,6 +56,7 @@ function JobList(): VNode {
                   'Nodes',
                   ({ nodes }) => (nodes.length === 0 ? <Badge of="missing" /> : <Text of={nodes.join(', ')} />),
                 ],
+                jobs.some(({ isPaused }) => isPaused) && ['State', ({ isPaused }) => isPaused && <Badge of="paused" />],
                 ['Delayed', countOf('delayed'), 'right'],
                 ['Waiting', countOf('waiting'), 'right'],
                 ['Running', countOf('running'), 'right'],
@@ -65,6 +68,7 @@ function JobList(): VNode {
                   ({ error = '' }) => <Text of={error} />,
                   'wide',
                 ],
+                mayChange && ['Actions', (job) => <Pause job={job} />, 'right'],
               ]}
             />
           )
@@ -85,6 +89,7 @@ function Runs({ name, mayChange }: { name: string; mayChange: boolean }): VNode 
         All jobs
       </a>
       {mayChange && <Start name={name} />}
+      {mayChange && bulkActions.map((action) => <ChangeAll key={action} name={name} action={action} />)}
     </>
   );
   return (
@@ -104,15 +109,11 @@ function Runs({ name, mayChange }: { name: string; mayChange: boolean }): VNode 
                 ['Priority', ({ priority }) => priority ?? '', 'right'],
                 ['Attempt', ({ attempt }) => attempt, 'right'],
                 ['Node', ({ node = '' }) => <Text of={node} />],
+                ['Created', ({ createdAtMs }) => timeToText(createdAtMs)],
+                ['Started', ({ startedAtMs }) => timeToText(startedAtMs)],
                 ['Due or ended', ({ dueAtMs, endedAtMs }) => timeToText(dueAtMs ?? endedAtMs)],
                 ['Input', ({ input }) => <Value of={input} />],
-                [
-                  'Progress, result or error',
-                  ({ progress, result, error }) => (
-                    <Value of={error ?? progress ?? result} isText={error !== undefined} />
-                  ),
-                  'wide',
-                ],
+                ['Progress, result or error', (run) => <Outcome run={run} />, 'wide'],
                 mayChange && [
                   'Actions',
                   ({ id, state }) => state !== 'done' && <Change name={name} id={id} hasFailed={state === 'failed'} />,
@@ -128,10 +129,64 @@ function Runs({ name, mayChange }: { name: string; mayChange: boolean }): VNode 
   );
 }
 
+function Outcome({ run: { progress, result, error, lastError, isCancelled } }: { run: JobInfo }): VNode {
+  if (error === undefined) return <Value of={progress ?? result} />;
+  return <Value of={lastError === undefined || isCancelled ? error : errorToLines(lastError).join('\n')} isText />;
+}
+
+function Pause({ job: { name, isPaused } }: { job: JobSummary }): VNode {
+  return isPaused ? (
+    <Action
+      label="Resume"
+      question={`This lets runs of ${name} begin again.`}
+      run={() => post('jobs/resume', { name })}
+    />
+  ) : (
+    <Action
+      label="Pause"
+      question={`This lets no worker begin a run of ${name}. Running handlers finish.`}
+      run={() => post('jobs/pause', { name })}
+    />
+  );
+}
+
+const bulkActions = ['retry', 'cancel', 'remove'] as const;
+const bulkTexts = {
+  retry: ['Retry all', 'starts again'],
+  cancel: ['Cancel all', 'cancels'],
+  remove: ['Remove all', 'permanently deletes'],
+} as const;
+
+/** Offers an action on all runs in the state that the page shows, if the action applies to that state. */
+function ChangeAll({ name, action }: { name: string; action: BulkAction }): VNode | false {
+  const state = bulkStates[action].find((one) => one === parameter('state'));
+  if (state === undefined) return false;
+  const [label, verb] = bulkTexts[action];
+  const changeAll = async (): Promise<void> => {
+    for (let after: string | undefined = ''; after !== undefined;) {
+      ({ next: after } = await post(`jobs/${action}-all`, { name, state, after }));
+    }
+  };
+  return (
+    <Action
+      label={label}
+      isDangerous={action !== 'retry'}
+      question={`This ${verb} all ${state} runs of ${name}.`}
+      run={changeAll}
+    />
+  );
+}
+
 function Start({ name }: { name: string }): VNode {
-  const start = async ({ id = '', input = '', at = '' }: FormValues): Promise<void> => {
+  const start = async ({ id = '', input = '', at = '', finished = '' }: FormValues): Promise<void> => {
     const optionalFields = { ...(input !== '' && { input: readValue(input) }), ...(at !== '' && { at }) };
-    const { isNew } = await post('jobs/start', { name, id, ...optionalFields });
+    if (id === '') return void (await post('jobs/add', { name, ...optionalFields }));
+    const { isNew } = await post('jobs/start', {
+      name,
+      id,
+      ...optionalFields,
+      ...(finished !== '' && { reuseId: true }),
+    });
     if (!isNew) throw new Error('The job knows this id already, so nothing has started.');
   };
   return (
@@ -139,7 +194,8 @@ function Start({ name }: { name: string }): VNode {
       label="Start a run"
       question={`This starts a run of ${name}.`}
       fields={[
-        { name: 'id', label: 'Id', isRequired: true },
+        { name: 'id', label: 'Id', hint: 'generated' },
+        { name: 'finished', label: 'A finished run with this id', hint: 'keep', choices: ['', 'replace'] },
         { name: 'input', label: 'Input', hint: 'JSON' },
         { name: 'at', label: 'Not before', hint: '2030-01-31T08:00:00Z' },
       ]}

@@ -1,7 +1,8 @@
 import type { CurrentGroupStrategy, PublishOptions, Receipt } from '../../cluster/bus/api.js';
 import type { Duration } from '../../config/units.js';
 import type { ClusterError } from '../../base/errors.js';
-import type { JobInfo, JobOptions, JobStart } from '../../features/jobs/api.js';
+import type { JobInfo, JobOptions, JobStart, NewJobRun, TypedJobStart } from '../../features/jobs/api.js';
+import type { JobContract } from '../../features/jobs/define-job.js';
 import type { WorkTask } from '../../features/workers/api.js';
 import type { AppendOptions, AppendReceipt, ConsumerOptions } from '../../state/streams/api.js';
 
@@ -84,15 +85,33 @@ export interface WorkOptions {
 
 /** The HTTP API of a cluster. It keeps nothing open, so it needs no `close`. Only `work` repeats a request. */
 export interface ClusterClient {
-  /** Resolves with `false` if the job already has a run with this id. */
+  /**
+   * Resolves with `false` if the job already has a run with this id. A contract of `defineJob` gives the input its
+   * type, but only a worker that defines the job with it applies its schema.
+   */
+  startJob<Input>(
+    job: string | JobContract<Input, unknown, unknown>,
+    run: NoInfer<TypedJobStart<Input>>,
+  ): Promise<boolean>;
+  /** Starts a run of a job that is given by its name alone. */
   startJob(job: string, run: JobStart): Promise<boolean>;
+  /** Starts a run with a generated id, and resolves with that id. */
+  addJob<Input>(
+    job: string | JobContract<Input, unknown, unknown>,
+    run: NoInfer<Omit<NewJobRun, 'input'> & Pick<TypedJobStart<Input>, 'input'>>,
+  ): Promise<string>;
   /**
    * Starts any number of runs, in as many requests as they need. After an error, some may be stored: repeat the call
    * with the same ids.
    */
+  startJobs<Input>(
+    job: string | JobContract<Input, unknown, unknown>,
+    runs: readonly NoInfer<TypedJobStart<Input>>[],
+  ): Promise<readonly boolean[]>;
+  /** Starts runs of a job that is given by its name alone. */
   startJobs(job: string, runs: readonly JobStart[]): Promise<readonly boolean[]>;
   /** Rejects with `not-found` for an unknown id. */
-  jobInfo(job: string, id: string): Promise<JobInfo>;
+  jobInfo(job: string | JobContract, id: string): Promise<JobInfo>;
   append(stream: string, value: unknown, options?: AppendOptions): Promise<AppendReceipt>;
   publish(topic: string, value: unknown, options?: Pick<PublishOptions, 'key' | 'headers'>): Promise<Receipt>;
   call(service: string, method: string, input?: unknown): Promise<unknown>;

@@ -2,6 +2,7 @@ import { markAsMayHaveRun, ClusterError, withoutCode } from '../../base/errors.j
 import { optionError } from '../../base/option-checks.js';
 import { utf8Length } from '../../base/text.js';
 import type { JobStart } from '../../features/jobs/api.js';
+import type { JobContract } from '../../features/jobs/define-job.js';
 import { withProcessKeptAlive, NodeClock } from '../../io/nodejs/node-clock.js';
 import type { ClusterClient, ClusterClientOptions } from './client-types.js';
 import { ClientWorker } from './client-worker.js';
@@ -9,6 +10,8 @@ import { ConsoleRequests, toBody } from './console-requests.js';
 
 /** Limits of one request to a console. The rest of its 1 MiB is reserved for the name of the job. */
 const [batchRunsMax, batchBytesMax] = [10_000, 1_000_000];
+
+type Job = string | JobContract;
 
 /**
  * Creates a client for the console at this URL, or for a load balancer in front of several. Throws `invalid-options`.
@@ -25,14 +28,23 @@ export function createClient(url: string, options: ClusterClientOptions = {}): C
       toBody(body),
     );
   return {
-    startJob: async (name, run) => (await post<{ isNew: boolean }>(['jobs', 'start'], { ...run, name })).isNew,
-    startJobs: (name, all) => startInBatches(all, (runs) => post(['jobs', 'start-many'], { name, runs })),
-    jobInfo: (name, id) => requests.request(`jobs/info?${new URLSearchParams({ name, id }).toString()}`, undefined),
+    startJob: async (job: Job, run: JobStart) =>
+      (await post<{ isNew: boolean }>(['jobs', 'start'], { ...run, name: toName(job) })).isNew,
+    addJob: async (job, run) => (await post<{ id: string }>(['jobs', 'add'], { ...run, name: toName(job) })).id,
+    startJobs: (job: Job, all: readonly JobStart[]) =>
+      startInBatches(all, (runs) => post(['jobs', 'start-many'], { name: toName(job), runs })),
+    jobInfo: (job, id) =>
+      requests.request(`jobs/info?${new URLSearchParams({ name: toName(job), id }).toString()}`, undefined),
     append: (stream, value, appendOptions) => post(['streams', stream, 'append'], { ...appendOptions, value }),
     publish: (topic, value, publishOptions) => post(['publish'], { ...publishOptions, topic, value }),
     call: (service, method, input) => post(['services', service, method], input),
     work: async (request, handler, workOptions = {}) => new ClientWorker(requests, request, handler, workOptions).run(),
   };
+}
+
+function toName(job: Job): string {
+  // Any other value is sent as it is, so that the node reports it.
+  return typeof job === 'object' && job !== null ? job.name : job;
 }
 
 /** Sends the batches sequentially, so that the runs stay in order. */

@@ -4,6 +4,7 @@
  * run while no other attempt may take it. A proxy is a definition of a job through which a node passes attempts to a
  * worker in another process.
  */
+import type { ErrorRecord } from '../../base/error-record.js';
 import type { RegistryCondition } from '../../state/registry/api/registry-backend.js';
 import type { JobContract } from './define-job.js';
 import type { JobListState } from './job-states.js';
@@ -81,14 +82,20 @@ export interface ProxyJob extends DefinedJob {
  */
 export type JobHandler<Input = unknown> = { handle(run: JobRun<Input>): unknown }['handle'];
 
-/** The run to pass to `start`. */
-export interface JobStart extends JobTime {
-  /** 1 to 128 bytes. */
-  readonly id: string;
-  /** Any value that a call can send, up to 16 KiB as JSON. */
+/** The run to pass to `add`. */
+export interface NewJobRun extends JobTime {
+  /** Any value that a call can send, up to 16 KiB as JSON, or 256 KiB if the job's runs can be in a stream. */
   readonly input?: unknown;
   /** Waiting runs with a higher priority begin first. An integer from -1,000,000 to 1,000,000. @defaultValue 0 */
   readonly priority?: number;
+}
+
+/** The run to pass to `start`. */
+export interface JobStart extends NewJobRun {
+  /** 1 to 128 bytes. */
+  readonly id: string;
+  /** Replaces a finished run with this id, so that only an unfinished one prevents the start. @defaultValue false */
+  readonly reuseId?: boolean;
 }
 
 /** The run to pass to `start` for a typed job. */
@@ -105,8 +112,14 @@ export interface JobStatus<Result = unknown> {
   /** The node that runs it, or that ended it. */
   readonly node?: string;
   readonly result?: Result;
-  /** Why the run failed, or why a schema has rejected the input of a waiting run. */
+  /** Why the run failed, or why it waits for another attempt. */
   readonly error?: string;
+  /** The latest error of a handler or a schema, with its stack and cause. It stays until the run is `done`. */
+  readonly lastError?: ErrorRecord;
+  /** When the run was stored. A run from 0.3.0 or earlier has no such time. */
+  readonly createdAtMs?: number;
+  /** When the latest attempt began. */
+  readonly startedAtMs?: number;
   readonly endedAtMs?: number;
   /** When the delay, or the backoff before the next attempt, ends. */
   readonly dueAtMs?: number;
@@ -134,6 +147,7 @@ export interface JobSummary {
   readonly name: string;
   readonly nodes: readonly string[];
   readonly runs: Readonly<Record<JobListState, number>>;
+  readonly isPaused?: true;
   /**
    * Why the runs in the job's stream could not be counted. `runs` is then meaningless. Only set in response to a
    * request with `partial`.
@@ -179,6 +193,13 @@ export interface Jobs {
   ): Promise<boolean>;
   /** Stores a run of a job that is given by its name alone. */
   start(name: string, run: JobStart): Promise<boolean>;
+  /** Like `start` with a random id, with which it resolves. A repeated call stores another run. */
+  add<Input>(
+    job: string | JobContract<Input, unknown, unknown>,
+    run: NoInfer<Omit<NewJobRun, 'input'> & Pick<TypedJobStart<Input>, 'input'>>,
+  ): Promise<string>;
+  /** Stores a run of a job that is given by its name alone. */
+  add(name: string, run?: NewJobRun): Promise<string>;
   /**
    * Like `start` for each run, in this order, but with few writes. If one run is invalid, none is stored. After any
    * other error some may be stored, and it is safe to repeat the call.
@@ -196,7 +217,7 @@ export interface Jobs {
     job: string | JobContract<unknown, Result, unknown, unknown>,
     id?: string,
   ): Promise<JobStatus<Result> | undefined>;
-  /** Waits until a run that was given to `start` is `done` or `failed`. */
+  /** Waits until a run is `done` or `failed`. */
   wait<Result>(
     job: string | JobContract<unknown, Result, unknown, unknown>,
     id: string,
@@ -218,4 +239,20 @@ export interface Jobs {
    * ended the run, because that did not store the input.
    */
   retry(job: string | JobContract, id: string, time?: JobTime): Promise<boolean>;
+  /**
+   * Lets no worker in the cluster begin a run until `resume`. Running handlers finish, and `start` still stores runs.
+   * Rejects with `incompatible` while a member runs 0.3.0 or earlier.
+   */
+  pause(job: string | JobContract): Promise<void>;
+  /** Ends a pause, if there is one. */
+  resume(job: string | JobContract): Promise<void>;
+  /** Like `retry` for all runs in a state. Resolves with their number. After an error, some may be retried. */
+  retryAll(job: string | JobContract, filter: { readonly state: 'failed' | 'cancelled' }): Promise<number>;
+  /** Like `cancel` for all runs in a state. Resolves with their number. After an error, some may be cancelled. */
+  cancelAll(job: string | JobContract, filter: { readonly state: 'delayed' | 'waiting' | 'running' }): Promise<number>;
+  /**
+   * Deletes all runs in a state, so that their ids can start again. Resolves with their number. After an error, some
+   * may be deleted.
+   */
+  removeAll(job: string | JobContract, filter: { readonly state: Exclude<JobListState, 'running'> }): Promise<number>;
 }

@@ -20,7 +20,21 @@ export const jobs: Feature<NodeJobs, Jobs, { readonly drainMs: number }> = defin
   api: (host): Jobs => ({
     ...createLazyMethods(
       (): Promise<Jobs> => host.use(jobs),
-      ['start', 'startMany', 'status', 'wait', 'list', 'cancel', 'retry'],
+      [
+        'start',
+        'startMany',
+        'status',
+        'wait',
+        'list',
+        'cancel',
+        'retry',
+        'add',
+        'pause',
+        'resume',
+        'retryAll',
+        'cancelAll',
+        'removeAll',
+      ],
     ),
     define: async (job: string | JobContract, options: JobOptions, run: (run: ActiveJobRun) => unknown) => {
       if (host.state !== 'running') throw new ClusterError('stopped', 'the node has stopped');

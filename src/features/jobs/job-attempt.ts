@@ -16,9 +16,11 @@ import { isPlainDataSchema } from '../../cluster/rpc/plain-data.js';
 import { after } from '../../base/clock.js';
 import { onAbort, unlessAborted } from '../../base/abort-listener.js';
 import { thrownToFields } from '../../base/handler-bugs.js';
+import { toErrorRecord } from '../../base/error-record.js';
 import { ClusterError } from '../../base/errors.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import type { ActiveJobRun, ProxyRun } from './api.js';
+import { findRequestedRetry, type RetryTime } from './api/job-errors.js';
 import type { RegistryCondition } from '../../state/registry/api/registry-backend.js';
 import type { RegistrySession } from '../../state/registry/api.js';
 import type { JobContext } from './job-context.js';
@@ -133,7 +135,8 @@ export class JobAttempt {
 
   /** The record that puts the run back as if this attempt had never begun. */
   get #unattemptedRecord(): RunRecord {
-    return { ...this.#record, attempt: this.#record.attempt - 1 };
+    const { attempt, startedAtMs } = this.#record;
+    return { ...this.#record, attempt: attempt - 1, startedAtMs: attempt > 1 ? startedAtMs : undefined };
   }
 
   get #isHeld(): boolean {
@@ -188,7 +191,8 @@ export class JobAttempt {
     this.#countAttempt('retried');
     logger.warn('a schema refused the input of a job; the run waits for a newer version', this.#toLogFields(error));
     const dueAtMs = clock.wallMs() + retryDelayMs(rejectedInputRetry, handovers);
-    return this.#toWaitingRecord({ handovers: handovers + 1, dueAtMs, refusal: errorToText(error) });
+    const lastError = toErrorRecord(error);
+    return this.#toWaitingRecord({ handovers: handovers + 1, dueAtMs, refusal: lastError.message, lastError });
   }
 
   #startTimeout(): { readonly error: ClusterError; readonly cancel: () => void } | undefined {
@@ -270,27 +274,39 @@ export class JobAttempt {
   }
 
   #endWithResult(result: unknown): Outcome {
+    const { createdAtMs, startedAtMs } = this.#record;
     try {
       const { json, packed } = resultToJobValue(result, isPlainDataSchema(this.#job.output));
-      return this.#toEndedRecord({ state: 'done', result: json, packed });
+      return this.#toEndedRecord({ state: 'done', result: json, packed, createdAtMs, startedAtMs });
     } catch (error) {
       this.#job.logger.warn('the result of a job is not kept: return a small JSON value', this.#toLogFields(error));
-      return this.#toEndedRecord({ state: 'done' });
+      return this.#toEndedRecord({ state: 'done', createdAtMs, startedAtMs });
     }
   }
 
   #failAttempt(thrown: unknown): Outcome {
     const { logger, clock, settings } = this.#job;
+    const requested = findRequestedRetry(thrown);
+    if (typeof requested === 'object') return this.#postpone(thrown, requested);
     const failures = this.#record.failures + 1;
-    if (failures >= settings.retry.attempts) return this.#fail(thrown);
+    if (requested === false || failures >= settings.retry.attempts) return this.#fail(thrown);
     this.#countAttempt('retried');
     logger.warn('a job has failed, and runs again', { ...this.#toLogFields(thrown), ...thrownToFields(thrown) });
-    return this.#toWaitingRecord({ failures, dueAtMs: clock.wallMs() + retryDelayMs(settings.retry, failures - 1) });
+    const dueAtMs = clock.wallMs() + retryDelayMs(settings.retry, failures - 1);
+    return this.#toWaitingRecord({ failures, dueAtMs, lastError: toErrorRecord(thrown) });
+  }
+
+  /** Puts the run back until the time that its handler has chosen. The next attempt has the same number as this one. */
+  #postpone(thrown: unknown, time: RetryTime): Outcome {
+    this.#countAttempt('retried');
+    const dueAtMs = 'atMs' in time ? time.atMs : this.#job.clock.wallMs() + time.delayMs;
+    return this.#toWaitingRecord({ attempt: this.#record.attempt - 1, dueAtMs, lastError: toErrorRecord(thrown) });
   }
 
   #fail(error: unknown): Outcome {
     this.#job.logger.error('a job has failed', { ...this.#toLogFields(error), ...thrownToFields(error) });
-    return this.#toEndedRecord({ state: 'failed', error: errorToText(error), run: this.#record });
+    const lastError = toErrorRecord(error);
+    return this.#toEndedRecord({ state: 'failed', error: lastError.message, run: { ...this.#record, lastError } });
   }
 
   /**
@@ -301,7 +317,7 @@ export class JobAttempt {
     return { ...this.#record, refusal: undefined, ...counts };
   }
 
-  #toEndedRecord(outcome: Pick<EndedRecord, 'state' | 'result' | 'packed' | 'error' | 'run'>): EndedRecord {
+  #toEndedRecord(outcome: Omit<EndedRecord, 'id' | 'attempt' | 'node' | 'endedAtMs'>): EndedRecord {
     const { nodeName: node, clock } = this.#job;
     const { id, attempt } = this.#record;
     this.#countAttempt(outcome.state);
@@ -386,9 +402,4 @@ export class JobAttempt {
 
 export function createTimeoutError(timeoutMs: number): ClusterError {
   return new ClusterError('deadline-exceeded', `the attempt has not ended within ${timeoutMs} ms; see timeout`);
-}
-
-function errorToText(error: unknown): string {
-  const { message } = error instanceof Error ? error : ClusterError.from(error, 'handler-failed');
-  return message.slice(0, 1000);
 }

@@ -14,6 +14,8 @@ export interface JobsDeps {
   readonly metrics: Metrics;
   /** Sends calls to the leader of the stream that stores a job's runs. */
   readonly calls: QueueCalls;
+  /** Returns a random id for a run. */
+  readonly createRunId: () => string;
   /** How long a stopping job waits for its handlers before it aborts them. */
   readonly drainMs: number;
   /** Carries headers and deadlines from the caller of `start` to the handler, and on to the handler's own calls. */

@@ -3,6 +3,7 @@
  * until it is done or failed, and then ended. Its record is the stored JSON. Its head is the queue's small entry for
  * it, whose `body` is that JSON. Its key is its id, escaped for use in a path.
  */
+import { type ErrorRecord, toErrorRecord } from '../../base/error-record.js';
 import { ClusterError } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import type { JobInfo, JobStatus } from './api.js';
@@ -15,6 +16,7 @@ import {
   findEnded,
   findLease,
   findRun,
+  readTimes,
   recordToText,
   type RunRecord,
 } from './machine/run-records.js';
@@ -49,6 +51,8 @@ export class JobPaths {
   readonly rate: string;
   /** Marker that exists once the runs have moved to a stream. */
   readonly moved: string;
+  /** Marker that exists while no run of the job may begin. */
+  readonly paused: string;
   readonly #root: string;
 
   constructor(name: string) {
@@ -60,6 +64,7 @@ export class JobPaths {
     this.fullOfDelayed = `${this.live}/fullOfDelayed`;
     this.rate = `${this.live}/rate`;
     this.moved = `${this.live}/moved`;
+    this.paused = `${this.live}/paused`;
   }
 
   /** The ephemeral key of a worker of a job in a stream. The worker loses its runs when this key disappears. */
@@ -113,11 +118,12 @@ export function putRecord(path: string, record: Parameters<typeof recordToText>[
 }
 
 /**
- * The record of an open run whose body is loaded. `attempt` and `dueAtMs` come from the head, because a claim and the
+ * The record of an open run whose body is loaded. `attempt` and two times come from the head, because a claim and the
  * end of a delay change only the head.
  */
-export function headToRun({ key, body, attempt, atMs }: RunHead): RunRecord {
-  return { ...requireKnownFormat(key, findRun(String(body))), attempt, dueAtMs: atMs };
+export function headToRun({ key, body, attempt, atMs, claim }: RunHead): RunRecord {
+  const record = requireKnownFormat(key, findRun(String(body)));
+  return { ...record, attempt, dueAtMs: atMs, startedAtMs: claim?.atMs ?? record.startedAtMs };
 }
 
 /** The record of an ended run whose body is loaded. */
@@ -139,22 +145,24 @@ export function headToInfo(head: RunHead): JobInfo {
   return lease === undefined ? runToInfo(run, head.claim?.node) : runToInfo({ ...run, dueAtMs: undefined }, lease.node);
 }
 
-function runToInfo(
-  { id, attempt, dueAtMs, input, packed, refusal, priority, progress }: RunRecord,
-  node: string | undefined,
-): JobInfo {
+function runToInfo(run: RunRecord, node: string | undefined): JobInfo {
+  const { id, attempt, dueAtMs, input, packed, refusal, priority, progress } = run;
+  const lastError = findLastError(run);
   // `refusal` is the error with which the schema rejected the input. It is shown only while the run waits after that
   // attempt.
   const isInputRejected = typeof refusal === 'string' && node === undefined && attempt > 0;
+  const error = isInputRejected ? refusal : lastError?.message;
   return {
     id,
     state: node === undefined ? 'waiting' : 'running',
     attempt,
     ...(node !== undefined && { node }),
+    ...readTimes(run),
     ...(dueAtMs !== undefined && { dueAtMs }),
     ...(priority !== undefined && { priority }),
     ...(progress !== undefined && { progress }),
-    ...(isInputRejected && { error: refusal }),
+    ...(error !== undefined && node === undefined && { error }),
+    ...(lastError && { lastError }),
     ...(input !== undefined && { input: showJobValue(input, packed) }),
   };
 }
@@ -163,12 +171,27 @@ function runToInfo(
  * Converts an ended run to its public form. `packed` is the exact result as MessagePack. A failed run instead has
  * `run`, its last open record, which has the input.
  */
-export function endedToInfo({ run, packed, ...status }: EndedRecord): JobInfo {
+export function endedToInfo(record: EndedRecord): JobInfo {
+  const { run, packed } = record;
+  const status = toOutcome(record);
   if (packed !== undefined) return { ...status, result: showJobValue(status.result, packed) };
   return run?.input === undefined ? status : { ...status, input: showJobValue(run.input, run.packed) };
 }
 
 /** The outcome of an ended run. Throws `invalid-value` if its result cannot be decoded. */
-export function endedToStatus({ run: _run, packed, ...status }: EndedRecord): JobStatus {
-  return packed === undefined ? status : { ...status, result: readJobValue(status.result, packed) };
+export function endedToStatus(record: EndedRecord): JobStatus {
+  const status = toOutcome(record);
+  return record.packed === undefined ? status : { ...status, result: readJobValue(status.result, record.packed) };
+}
+
+/** The status of an ended run, with its result as JSON. */
+function toOutcome({ run, packed: _packed, createdAtMs, startedAtMs, ...status }: EndedRecord): JobStatus {
+  const lastError = run && findLastError(run);
+  // A worker of 0.3.0 that fails a run leaves the `lastError` of an earlier attempt in it.
+  const isCurrent = status.isCancelled === true || lastError?.message === status.error;
+  return { ...status, ...readTimes(run ?? { createdAtMs, startedAtMs }), ...(lastError && isCurrent && { lastError }) };
+}
+
+function findLastError({ lastError }: RunRecord): ErrorRecord | undefined {
+  return lastError === undefined ? undefined : toErrorRecord(lastError);
 }

@@ -56,9 +56,10 @@ export class JobSchedule {
   }
 
   /** The first scheduled time after `oldestMs` that is not handled yet, or `Infinity` if there is none. */
-  dueAtMs({ plan, untilMs }: ScheduleRecord, oldestMs: number): number {
-    // If the schedule has changed, times before its definition do not count as missed.
-    return this.#nextTimeAfter(Math.max(untilMs, oldestMs, plan === this.plan ? 0 : this.definedAtMs));
+  dueAtMs({ plan, untilMs, changed }: ScheduleRecord, oldestMs: number): number {
+    // If the schedule has changed, times before its first definition do not count as missed.
+    const sinceMs = changed?.plan === this.plan ? Math.min(changed.sinceMs, this.definedAtMs) : this.definedAtMs;
+    return this.#nextTimeAfter(Math.max(untilMs, oldestMs, plan === this.plan ? 0 : sinceMs));
   }
 
   /**
@@ -69,12 +70,19 @@ export class JobSchedule {
     const { plan } = this;
     const nowMs = clock.wallMs();
     if (stored === undefined) return { record: { plan, untilMs: this.definedAtMs }, nextMs: nowMs };
+    // A worker that polls over HTTP defines the job anew each time, so the first definition of a changed plan must be
+    // stored. Only a later definition replaces it, or workers with different plans would overwrite it in turns.
+    const isKnown = stored.plan === plan || stored.changed?.plan === plan;
+    if (!isKnown && this.definedAtMs > (stored.changed?.sinceMs ?? -Infinity) && !isFarAhead(clock)) {
+      return { record: { ...stored, changed: { plan, sinceMs: this.definedAtMs } }, nextMs: nowMs };
+    }
     // Start nothing while the previous scheduled run is unfinished, or while this node's clock is far ahead. A schedule
     // never goes back, so one run started by such a clock would stall it until that time.
     if (!maySchedule(queue) || isFarAhead(clock)) return { nextMs: Infinity };
     const nextMs = this.dueAtMs(stored, nowMs - lateMsMax);
     if (nextMs > nowMs) return { nextMs };
-    return { record: { plan, untilMs: nowMs }, run: createRun(timeToDate(nextMs).toISOString()), nextMs: Infinity };
+    const run = { ...createRun(timeToDate(nextMs).toISOString()), createdAtMs: nowMs };
+    return { record: { plan, untilMs: nowMs }, run, nextMs: Infinity };
   }
 
   #nextTimeAfter(afterMs: number): number {
@@ -83,6 +91,11 @@ export class JobSchedule {
     }
     return this.#cached.nextMs;
   }
+}
+
+/** True if an id has the form of a planned time, so that it may be that of a scheduled run. */
+export function isPlannedTime(id: string): boolean {
+  return /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.000Z$/.test(id);
 }
 
 function timeToDate(timeMs: number): Date {

@@ -7,6 +7,16 @@ export const listStates = ['delayed', 'waiting', 'running', 'done', 'failed', 'c
  */
 export type JobListState = (typeof listStates)[number];
 
+/** For each action on many runs, the states that it accepts. */
+export const bulkStates = {
+  retry: ['failed', 'cancelled'],
+  cancel: ['delayed', 'waiting', 'running'],
+  remove: ['delayed', 'waiting', 'done', 'failed', 'cancelled'],
+} as const;
+
+/** What can be done to all runs in a state. */
+export type BulkAction = keyof typeof bulkStates;
+
 /**
  * Derives the list state from a status. The `state` of a status has only four values, because released programs and
  * nodes know no others.

@@ -5,9 +5,10 @@ import { markAsMayHaveRun, ClusterError } from '../../base/errors.js';
 import type { RegistryEvent } from '../../state/registry/api.js';
 import type { RegistryEntry } from '../../state/registry/api/registry-backend.js';
 import type { JobsDeps } from './job-deps.js';
-import { type JobPaths, requireKnownFormat } from './job-records.js';
-import { isEndedState, type RunHead, type RunQuery } from './machine/job-queue.js';
-import { isEndedRecord, recordToText, type RunChange } from './machine/run-records.js';
+import { headToEnded, idToKey, type JobPaths, requireKnownFormat } from './job-records.js';
+import type { JobListState } from './job-states.js';
+import { isEndedState, lastScheduledKey, type RunHead, type RunQuery } from './machine/job-queue.js';
+import { isEndedRecord, recordToText, type RunChange, scheduledKey } from './machine/run-records.js';
 import { IsolationTracker } from './machine/isolation-tracker.js';
 import { EndedCleaner } from './registry/ended-cleaner.js';
 import { findEndedHead } from './registry/job-board.js';
@@ -20,6 +21,8 @@ import { StreamRuns } from './stream/stream-runs.js';
  * behind for every misspelt job name.
  */
 const startsBeforeMove = 100;
+/** Maximum number of concurrent reads with which a start checks whether its ids are free again. */
+const readsMax = 64;
 
 /**
  * Reads and changes the runs (the pieces of work) of one job, wherever they are stored. They start out in the registry,
@@ -69,20 +72,15 @@ export class JobStore {
     this.#isMoved = true;
   }
 
-  /** Starts runs with distinct keys, and returns the keys that were new. */
-  async add(runs: readonly RunChange[]): Promise<Set<string>> {
+  /** Starts runs with distinct keys, and returns the keys that were new. A key in `reused` replaces an ended run. */
+  async add(runs: readonly RunChange[], reused: ReadonlySet<string>): Promise<Set<string>> {
     const added = new Set<string>();
     try {
-      if (!this.#isMoved) {
-        this.#starts += runs.length;
-        if (this.#starts >= startsBeforeMove) this.stream.requestMove();
-        if (await this.registryRuns.add(runs, added, this.#deps.clock.now())) return added;
-        this.noteMoved();
-      }
-      await this.stream.add(
-        runs.filter(({ key }) => !added.has(key)),
-        added,
-      );
+      const changes = reused.size === 0 ? runs : await this.#expectEnded(runs, reused);
+      await this.#add(changes, added);
+      // A replacement fails if another start was faster, but also if the ended run has just been deleted.
+      const missed = runs.filter(({ key }, index) => changes[index]?.expected === 'ended' && !added.has(key));
+      if (missed.length > 0) await this.#add(missed, added);
       return added;
     } catch (error) {
       // Some runs are already stored, so the error must not say that the call had no effect.
@@ -90,11 +88,66 @@ export class JobStore {
     }
   }
 
+  async #add(runs: readonly RunChange[], added: Set<string>): Promise<void> {
+    if (!this.#isMoved) {
+      this.#starts += runs.length;
+      if (this.#starts >= startsBeforeMove) this.stream.requestMove();
+      if (await this.registryRuns.add(runs, added, this.#deps.clock.now())) return;
+      this.noteMoved();
+    }
+    await this.stream.add(
+      runs.filter(({ key }) => !added.has(key)),
+      added,
+    );
+  }
+
+  /** Turns each start whose key is in `reused`, and belongs to an ended run, into a replacement of that run. */
+  async #expectEnded(runs: readonly RunChange[], reused: ReadonlySet<string>): Promise<readonly RunChange[]> {
+    const convert = async (run: RunChange): Promise<RunChange> => {
+      const head = reused.has(run.key) ? await this.read(run.key) : undefined;
+      return head !== undefined && isEndedState(head.state)
+        ? { ...run, expected: 'ended', version: head.version }
+        : run;
+    };
+    const changes: RunChange[] = [];
+    for (let start = 0; start < runs.length; start += readsMax) {
+      changes.push(...(await Promise.all(runs.slice(start, start + readsMax).map(convert))));
+    }
+    return changes;
+  }
+
+  /** Moves the job to a stream for the sake of a large input. Throws `too-large` if the cluster cannot host one. */
+  async requireStream(): Promise<void> {
+    const { calls } = this.#deps;
+    if (!(await this.#checkMoved())) await calls.move(this.name);
+    if (await this.#checkMoved()) return calls.requireControls('start a run with an input of more than 16 KiB');
+    const message = `an input of more than 16 KiB needs a stream, but the runs of ${this.name} are in the registry: pass a key instead, or give the nodes data directories`;
+    throw new ClusterError('too-large', message, { ran: false });
+  }
+
+  /** Sets or clears the marker `paused`. After a pause has resolved, no worker gets another run. */
+  async setPaused(isPaused: boolean): Promise<void> {
+    const { registry, calls } = this.#deps;
+    if (!isPaused) return void (await registry.delete(this.paths.paused));
+    calls.requireControls('pause a job');
+    const revision = await registry.put(this.paths.paused, '');
+    if (await this.#checkMoved()) await this.stream.catchUp(revision);
+  }
+
+  /** Removes a run that no worker holds. Returns false if it has changed. */
+  async remove(run: RunHead): Promise<boolean> {
+    if (!this.#isMoved && (await this.registryRuns.remove(run))) return true;
+    if (!(await this.#checkMoved())) return false;
+    this.#deps.calls.requireControls('remove runs');
+    return this.stream.remove(run);
+  }
+
   /**
    * Applies a compare-and-set, and returns false if the run is not as expected. Versions stay valid across a move.
    * `beforeStream` runs before a change is sent to the stream.
    */
   async change(change: RunChange, beforeStream?: () => Promise<unknown>): Promise<boolean> {
+    if (change.key === scheduledKey && isEndedRecord(change.record)) await this.#keepFailedScheduledRun();
     if (!this.#isMoved && (await this.registryRuns.change(change))) {
       const { key, record } = change;
       if (isEndedRecord(record)) this.cleaner.noteEnded(this.paths.ended(key).length + recordToText(record).length);
@@ -103,6 +156,17 @@ export class JobStore {
     if (!this.#isMoved && !(await this.#checkMoved())) return false;
     await beforeStream?.();
     return this.stream.change(change);
+  }
+
+  /**
+   * The end of a scheduled run overwrites the previous one. If that has failed, it is first copied to the key of its
+   * id, where it expires like a run that was given to `start`.
+   */
+  async #keepFailedScheduledRun(): Promise<void> {
+    const last = await this.read(lastScheduledKey);
+    if (last?.state !== 'failed') return;
+    const record = headToEnded(last);
+    await this.change({ key: idToKey(record.id), expected: 'unknown', version: 0, record });
   }
 
   /**
@@ -145,6 +209,14 @@ export class JobStore {
 
   list(query: RunQuery): Promise<readonly RunHead[]> {
     return this.#query((runs) => runs.list(query));
+  }
+
+  /** The number of runs in a state of unfinished runs. */
+  async countOpen(state: JobListState): Promise<number> {
+    const counts = await this.#query(async (runs) =>
+      runs instanceof StreamRuns ? runs.count() : (await runs.readBoard()).queue.count(),
+    );
+    return counts[state];
   }
 
   /** Waits until a run has ended. */

@@ -8,13 +8,18 @@ import { toEncodable } from '../../io/codec/data-codec.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import { findClassOf } from '../../io/codec/register-class.js';
 
-/** Maximum size of an input or a result, as JSON. */
+/** Maximum size of a result, or of an input in the registry, as JSON. */
 const valueBytesMax = 16_384;
 /**
  * Maximum size of the `packed` form. Only thousands of tiny instances, each with its class name, reach it before the
  * JSON limit.
  */
 const packedBytesMax = 65_536;
+
+/** Maximum size of an input in a stream, as JSON. */
+const streamInputBytesMax = 262_144;
+/** Maximum size of its `packed` form. With both forms, a run still fits into the response to a worker's poll. */
+const streamPackedBytesMax = 393_216;
 
 const codec = createMsgpackCodec({ codeGeneration: false });
 
@@ -24,17 +29,35 @@ export interface JobValue {
   readonly json: unknown;
   /** The exact value as MessagePack in Base64. Only present if JSON would change the value. */
   readonly packed?: string;
+  /** Set for an input that is too large for the registry. */
+  readonly needsStream?: true;
 }
 
 /** Encodes a value so that it is read back as a call would deliver it. Throws `invalid-value` and `too-large`. */
 export function toJobValue(what: string, value: unknown): JobValue {
+  return encode(what, value, valueBytesMax, packedBytesMax);
+}
+
+/** Like `toJobValue`, with the higher limits of an input in a stream. */
+export function inputToJobValue(input: unknown): JobValue {
+  return encode('the input of a job', input, streamInputBytesMax, streamPackedBytesMax);
+}
+
+function encode(what: string, value: unknown, jsonBytesMax: number, binaryBytesMax: number): JobValue {
   if (value === undefined) return { json: undefined };
   const data = toEncodable(value, wrapInstance);
-  if (findJsonError(data) === undefined) return { json: parseWithin(what, JSON.stringify(data)) };
-  const json = parseWithin(what, toJson(toEncodable(value)));
+  const isJson = findJsonError(data) === undefined;
+  const text = isJson ? JSON.stringify(data) : toJson(toEncodable(value));
+  const jsonBytes = utf8Length(text);
+  checkSize(what, jsonBytes, jsonBytesMax);
+  const json: unknown = JSON.parse(text);
+  if (isJson) return jsonBytes > valueBytesMax ? { json, needsStream: true } : { json };
   const bytes = codec.encode(data);
-  checkSize(what, bytes.length, packedBytesMax);
-  return { json, packed: bytesToBase64(bytes) };
+  checkSize(what, bytes.length, binaryBytesMax);
+  const packed = bytesToBase64(bytes);
+  return jsonBytes > valueBytesMax || bytes.length > packedBytesMax
+    ? { json, packed, needsStream: true }
+    : { json, packed };
 }
 
 /**

@@ -226,7 +226,7 @@ export class JobWorker {
     if (this.#leaving === undefined) this.#startOwnClaims(this.#board);
   }
 
-  #startOwnClaims({ claims, queue, moved }: JobBoard): void {
+  #startOwnClaims({ claims, queue, moved, paused }: JobBoard): void {
     const session = this.#session;
     if (session?.isValid !== true) return;
     for (const [key, claim] of claims) {
@@ -241,7 +241,9 @@ export class JobWorker {
       }
       const settle = (change: RunChange): Promise<boolean> => this.#storeOutcome(change, session);
       const condition = () => ({ path, revision: token });
-      this.#registryAttempts.set(key, this.#startAttempt({ head, token, session, condition, settle }, true));
+      // A claim that was committed just after a pause is put back.
+      const shouldRun = paused === undefined;
+      this.#registryAttempts.set(key, this.#startAttempt({ head, token, session, condition, settle }, shouldRun));
     }
   }
 
@@ -316,7 +318,7 @@ export class JobWorker {
     const { store, settings, clock, workerName } = this.#job;
     const { queue, hasLegacyWorker } = this.#board;
     this.#age.measure(queue, clock.now());
-    // A job that has only scheduled runs stores at most two, the current and the last one, which does not justify a
+    // A job that has only scheduled runs stores the current one, the last one and its failures, which needs no
     // stream. It needs one if it has an unfinished run apart from the scheduled one. `maySchedule` is true if no
     // scheduled run is unfinished. Workers of earlier releases cannot use a stream, so the move waits until they are
     // gone.

@@ -7,9 +7,9 @@ import { ClusterError, errorText, readField, withoutCode } from '../../base/erro
 import { WarningLog } from '../../base/warning-log.js';
 import { checkFunction, checkInteger, checkOptionNames, optionError } from '../../base/option-checks.js';
 import { checkName } from '../../base/stored-values.js';
-import { nextTurn } from '../../base/time/waiting.js';
+import { nextTurn, sleep } from '../../base/time/waiting.js';
 import type { Lags } from '../../host/lags.js';
-import { countRows, takeRows } from '../../host/operations/paging.js';
+import { countRows, eachPage, takeRows } from '../../host/operations/paging.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
 import type {
   ActiveJobRun,
@@ -24,13 +24,16 @@ import type {
   JobSummary,
   JobTime,
   JobWaitOptions,
+  NewJobRun,
   ProxyJob,
   ProxyRun,
 } from './api.js';
 import { type JobContract, toContract } from './define-job.js';
 import type { JobContext } from './job-context.js';
 import type { JobsDeps } from './job-deps.js';
-import { blockerName, endedToStatus, headToEnded, headToInfo, headToRun, idToKey } from './job-records.js';
+import { blockerName, endedToStatus, headToEnded, headToInfo, idToKey } from './job-records.js';
+import { isPlannedTime } from './job-schedule.js';
+import { type BulkAction, bulkStates, type JobListState } from './job-states.js';
 import { JobStore } from './job-store.js';
 import { isCursor, isEndedState, lastScheduledKey, type RunHead, toCursor } from './machine/job-queue.js';
 import { createRun, type RunChange, scheduledKey } from './machine/run-records.js';
@@ -42,9 +45,16 @@ import { findHeldLease, LeasedRun } from './leased-run.js';
 import { listFields, priorityMax, timeFields, waitFields } from './options.js';
 import { RunIsolation } from './machine/probation.js';
 import { toReceived } from '../../io/codec/data-codec.js';
-import { toJobValue } from './job-values.js';
+import { inputToJobValue } from './job-values.js';
+import { cancelRun, changePage, retryRun } from './run-actions.js';
+import { mayBeCut } from './stream/queue-contract.js';
+import type { BulkPage } from './wires.js';
 
-const startNames = new Set(['id', 'input', 'delay', 'delayMs', 'at', 'priority']);
+const addNames = new Set(['input', 'delay', 'delayMs', 'at', 'priority']);
+const startNames = new Set(['id', ...addNames, 'reuseId']);
+const filterNames = new Set(['state']);
+/** Interval at which `wait` checks a scheduled run, which has no key of its own that could be watched. */
+const scheduledPollMs = 500;
 /** Number of runs that `startMany` validates in one turn of the event loop. */
 const runsPerTurn = 1000;
 /** Maximum number of cached stores. Eviction is cheap: a new store only has to find out again where the runs are. */
@@ -52,7 +62,10 @@ const storesMax = 1000;
 /** How often `cancel` tries while the run keeps changing, before it rejects with `conflict`. */
 const cancelTriesMax = 20;
 
+/** The change that starts a run. `needsStream` is set if its input is too large for the registry. */
+type StartChange = RunChange & { readonly needsStream: true | undefined };
 type Job = string | JobContract;
+type StateFilter = { readonly state: JobListState };
 
 /**
  * Implements `node.jobs`, and owns the job machinery of one node; see docs/internals/jobs.md. A job is a named kind of
@@ -129,6 +142,13 @@ export class NodeJobs implements Jobs {
     return isNew === true;
   }
 
+  async add(job: Job, run: NewJobRun = {}): Promise<string> {
+    checkOptionNames(run, addNames, 'add');
+    const id = this.#deps.createRunId();
+    await this.start(job, { ...run, id });
+    return id;
+  }
+
   async startMany(job: Job, runs: readonly JobStart[]): Promise<boolean[]> {
     const { name, input: schema } = toContract(job);
     const uncheckedRuns: unknown = runs;
@@ -136,9 +156,11 @@ export class NodeJobs implements Jobs {
     const headers = this.#deps.contexts?.findHeaders();
     const changesByKey = new Map<string, RunChange>();
     const keys: string[] = [];
+    const reused = new Set<string>();
+    let needsStream = false;
     // Copy the array, because the caller may reuse it while this loop awaits.
     for (const run of runs.slice()) {
-      let change: RunChange;
+      let change: StartChange;
       try {
         change = this.#toStartChange(run, headers);
         // Validate the input in the form in which the handler will receive it, after encoding and decoding.
@@ -146,10 +168,14 @@ export class NodeJobs implements Jobs {
       } catch (error) {
         throw runs.length === 1 ? error : addRunToError(error, run, keys.length);
       }
+      needsStream ||= change.needsStream === true;
+      if (run.reuseId === true) reused.add(change.key);
       if (!changesByKey.has(change.key)) changesByKey.set(change.key, change);
       if (keys.push(change.key) % runsPerTurn === 0) await nextTurn(this.#deps.clock);
     }
-    const added = await this.#storeOf(name).add([...changesByKey.values()]);
+    const store = this.#storeOf(name);
+    if (needsStream) await store.requireStream();
+    const added = await store.add([...changesByKey.values()], reused);
     // `delete` is true only once per key, so of several runs with the same id only the first counts as new.
     return keys.map((key) => added.delete(key));
   }
@@ -159,12 +185,13 @@ export class NodeJobs implements Jobs {
     id?: string,
   ): Promise<JobStatus<Result> | undefined>;
   async status(job: Job, id?: string): Promise<JobStatus | undefined> {
-    const head = await this.#storeOf(job).read(id === undefined ? scheduledKey : keyOf(id));
+    const store = this.#storeOf(job);
+    const head = await (id === undefined ? store.read(scheduledKey) : findRunById(store, id));
     if (head === undefined) return undefined;
     return isEndedState(head.state) ? endedToStatus(headToEnded(head)) : withoutInput(headToInfo(head));
   }
 
-  /** The status of a run, with its input. Unlike `status`, it also finds the newest scheduled run by its id. */
+  /** The status of a run, with its input. */
   async info(job: Job, id: string): Promise<JobInfo | undefined> {
     const head = await findRunById(this.#storeOf(job), id);
     return head && headToInfo(head);
@@ -180,7 +207,7 @@ export class NodeJobs implements Jobs {
     // One extra run shows whether there is another page.
     const heads = await this.#storeOf(job).list({ state, after: cursor, count: countRows(limit) + 1 });
     const { rows: runs, hasMore } = await takeRows(heads.map(headToInfo), limit);
-    const last = hasMore ? heads[runs.length - 1] : undefined;
+    const last = hasMore || mayBeCut(heads) ? heads[runs.length - 1] : undefined;
     return { runs, ...(last && { next: toCursor(last) }) };
   }
 
@@ -194,7 +221,12 @@ export class NodeJobs implements Jobs {
   /** Summarizes each job that has a worker, a run or a stream. */
   async summarize(): Promise<readonly JobSummary[]> {
     const summaries = Array.from(await readBoards(this.#deps.registry), async ([name, board]) => {
-      const summary = { name, nodes: board.listNodes(), runs: board.queue.count() };
+      const summary = {
+        name,
+        nodes: board.listNodes(),
+        runs: board.queue.count(),
+        ...(board.paused && { isPaused: true as const }),
+      };
       try {
         return board.moved === undefined ? summary : { ...summary, runs: await this.#storeOf(name).stream.count() };
       } catch (error) {
@@ -205,19 +237,11 @@ export class NodeJobs implements Jobs {
   }
 
   async cancel(job: Job, id: string): Promise<boolean> {
-    const { nodeName: node, clock } = this.#deps;
     const store = this.#storeOf(job);
     for (let tries = 0; tries < cancelTriesMax; tries += 1) {
       const head = await findRunById(store, id);
       if (head === undefined || isEndedState(head.state)) return false;
-      const { key, version, attempt, claim } = head;
-      const outcome = { state: 'failed', error: 'the run was cancelled', isCancelled: true } as const;
-      const record = { id, attempt, node, endedAtMs: clock.wallMs(), ...outcome, run: headToRun(head) };
-      // A worker of any release aborts a handler whose claim is gone, and can no longer store its outcome.
-      if (await store.change({ key, expected: claim === undefined ? 'unclaimed' : 'claimed', version, record })) {
-        await store.endCondition(head);
-        return true;
-      }
+      if (await cancelRun(store, head, this.#deps)) return true;
     }
     throw new ClusterError('conflict', `the run ${id} was not cancelled, because it changes too often: try again`);
   }
@@ -227,15 +251,46 @@ export class NodeJobs implements Jobs {
     const dueAtMs = this.#findDueAtMs(time, 'retry');
     const head = await findRunById(store, id);
     if (head?.state !== 'failed' && head?.state !== 'cancelled') return false;
-    const { run } = headToEnded(head);
-    if (run === undefined) {
+    if (headToEnded(head).run === undefined) {
       const message = `an earlier release has ended the run ${id} of ${store.name}, and kept no input: start it with a new id`;
       throw new ClusterError('incompatible', message, { ran: false });
     }
-    // An ended scheduled run has a key of its own, and goes back to the key of open scheduled runs.
-    const key = head.key === lastScheduledKey ? scheduledKey : head.key;
-    const record = { ...run, ...createRun(id, run.input), dueAtMs, progress: undefined };
-    return store.change({ key, expected: 'ended', version: head.version, record });
+    return retryRun(store, head, dueAtMs);
+  }
+
+  async pause(job: Job): Promise<void> {
+    await this.#storeOf(job).setPaused(true);
+  }
+
+  async resume(job: Job): Promise<void> {
+    await this.#storeOf(job).setPaused(false);
+  }
+
+  retryAll(job: Job, filter: StateFilter): Promise<number> {
+    return this.#changeAll(job, 'retry', filter);
+  }
+
+  cancelAll(job: Job, filter: StateFilter): Promise<number> {
+    return this.#changeAll(job, 'cancel', filter);
+  }
+
+  removeAll(job: Job, filter: StateFilter): Promise<number> {
+    return this.#changeAll(job, 'remove', filter);
+  }
+
+  /** Applies an action to one page of the runs in a state. `after` is `next` of the previous page, or empty. */
+  async changePage(job: Job, action: BulkAction, filter: StateFilter, after: string): Promise<BulkPage> {
+    checkOptionNames(filter, filterNames, `${action}All`);
+    const states: readonly JobListState[] = bulkStates[action];
+    const { state } = filter;
+    if (!states.includes(state)) throw optionError('state', `give one of ${states.join(', ')}`, state);
+    return changePage(this.#storeOf(job), { action, state, after }, this.#deps);
+  }
+
+  async #changeAll(job: Job, action: BulkAction, filter: StateFilter): Promise<number> {
+    let total = 0;
+    for await (const { count } of eachPage((cursor) => this.changePage(job, action, filter, cursor))) total += count;
+    return total;
   }
 
   wait<Result>(
@@ -245,7 +300,7 @@ export class NodeJobs implements Jobs {
   ): Promise<JobStatus<Result>>;
   async wait(job: Job, id: string, options: JobWaitOptions = {}): Promise<JobStatus> {
     const { clock } = this.#deps;
-    const [store, key] = [this.#storeOf(job), keyOf(id)];
+    const store = this.#storeOf(job);
     const { waitMs, signal } = readOptions(waitFields, options, { ownerName: 'wait' });
     const abort = new AbortController();
     const timeoutMessage = `the run ${id} of ${store.name} has not ended within ${waitMs} ms: ask for its status`;
@@ -254,10 +309,22 @@ export class NodeJobs implements Jobs {
     );
     const unlisten = signal && onAbort(signal, (reason) => abort.abort(reason));
     try {
-      return endedToStatus(headToEnded(await unlessAborted(store.wait(key, abort.signal), abort.signal)));
+      return endedToStatus(headToEnded(await unlessAborted(this.#awaitEnd(store, id, abort.signal), abort.signal)));
     } finally {
       cancelTimer();
       unlisten?.();
+    }
+  }
+
+  async #awaitEnd(store: JobStore, id: string, signal: AbortSignal): Promise<RunHead> {
+    const key = keyOf(id);
+    if (!isPlannedTime(id)) return store.wait(key, signal);
+    for (;;) {
+      signal.throwIfAborted();
+      const head = await findRunById(store, id);
+      if (head !== undefined && isEndedState(head.state)) return head;
+      if (head?.key === key) return store.wait(key, signal);
+      await sleep(this.#deps.clock, scheduledPollMs);
     }
   }
 
@@ -290,19 +357,22 @@ export class NodeJobs implements Jobs {
     return dueAtMs > nowMs ? dueAtMs : undefined;
   }
 
-  #toStartChange(run: JobStart, headers: unknown): RunChange {
+  #toStartChange(run: JobStart, headers: unknown): StartChange {
     checkOptionNames(run, startNames, 'start');
-    const { id, input, priority, ...time } = run;
+    const { id, input, priority, reuseId = false, ...time } = run;
+    if (typeof reuseId !== 'boolean') throw optionError('reuseId', 'give true or false', reuseId);
     const key = keyOf(id);
     if (priority !== undefined) checkInteger('priority', priority, -priorityMax, priorityMax);
     const dueAtMs = Object.keys(time).length === 0 ? undefined : this.#findDueAtMs(time, 'start');
     // The input is stored as it was given, because each attempt applies the schema again.
-    const { json, packed } = toJobValue('the input of a job', input);
+    const { json, packed, needsStream } = inputToJobValue(input);
+    const createdAtMs = this.#deps.clock.wallMs();
     return {
       key,
       expected: 'unknown',
       version: 0,
-      record: Object.assign(createRun(id, json), { packed, headers, dueAtMs, priority }),
+      record: Object.assign(createRun(id, json), { packed, headers, dueAtMs, priority, createdAtMs }),
+      needsStream,
     };
   }
 
@@ -350,7 +420,9 @@ export class NodeJobs implements Jobs {
  * checked too.
  */
 async function findRunById(store: JobStore, id: string): Promise<RunHead | undefined> {
-  for (const key of [keyOf(id), scheduledKey, lastScheduledKey]) {
+  if (!isPlannedTime(id)) return store.read(keyOf(id));
+  // A run moves through the last three keys in this order, so it is found even if it moves between two reads.
+  for (const key of [keyOf(id), scheduledKey, lastScheduledKey, keyOf(id)]) {
     const head = await store.read(key);
     if (head !== undefined && headToInfo(head).id === id) return head;
   }

@@ -1,18 +1,27 @@
 import { boolean, choice, count, data, duration, fields, list } from '../../config/kinds.js';
 import { textToTime } from '../../base/date-text.js';
-import { ClusterError } from '../../base/errors.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import { optionError } from '../../base/option-checks.js';
-import { defineCommand, defineGroup } from '../../host/commands/command.js';
-import { positiveInteger, flag, instant, optional, required } from '../../host/operations/inputs.js';
+import { byMethod, findCapable } from '../../host/capabilities.js';
+import { defineCommand, defineGroup, type GuestCommandRuntime } from '../../host/commands/command.js';
+import { positiveInteger, flag, instant, optional, required, toggle } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
-import { page } from '../../host/operations/paging.js';
-import { defineWire } from '../../host/operations/wire.js';
+import { eachPage, page } from '../../host/operations/paging.js';
+import { defineWire, type Wire } from '../../host/operations/wire.js';
 import type { JobPage } from './api.js';
 import { checkCounted } from './check-counted.js';
-import { quoteCursor, jobToLine, runToLine, runToLines, startToLine } from './commands/job-lines.js';
-import { listStates } from './job-states.js';
+import {
+  addToLine,
+  quoteCursor,
+  jobToLine,
+  pauseToLine,
+  runToLine,
+  runToLines,
+  startToLine,
+} from './commands/job-lines.js';
+import { type BulkAction, bulkStates, listStates } from './job-states.js';
 import { priorityMax } from './options.js';
-import { jobsContract, type RunTime } from './wires.js';
+import { type BulkRequest, jobsContract, type RunTime } from './wires.js';
 
 const service = {
   name: 'scalebus.jobs',
@@ -25,10 +34,16 @@ const wires = {
   jobs: defineWire(service, 'jobs', methods.jobs),
   runs: defineWire(service, 'runs', methods.runs),
   info: defineWire(service, 'info', methods.info),
-  start: defineWire(service, 'start', methods.start),
-  startMany: defineWire(service, 'startMany', methods.startMany),
+  start: onCapableNodes(defineWire(service, 'start', methods.start), reusesId),
+  startMany: onCapableNodes(defineWire(service, 'startMany', methods.startMany), reusesId),
   cancel: defineWire(service, 'cancel', methods.cancel),
   retry: defineWire(service, 'retry', methods.retry),
+  add: onCapableNodes(defineWire(service, 'add', methods.add)),
+  pause: onCapableNodes(defineWire(service, 'pause', methods.pause)),
+  resume: onCapableNodes(defineWire(service, 'resume', methods.resume)),
+  retryAll: onCapableNodes(defineWire(service, 'retryAll', methods.retryAll)),
+  cancelAll: onCapableNodes(defineWire(service, 'cancelAll', methods.cancelAll)),
+  removeAll: onCapableNodes(defineWire(service, 'removeAll', methods.removeAll)),
 };
 
 const name = required('the name of the job');
@@ -43,12 +58,18 @@ const priority = flag(
   'runs with a higher one begin first; 0 by default',
   count({ min: -priorityMax, max: priorityMax }),
 );
-const newRun = { id: run.id, input: optional('the input of the run', data()), ...time, priority };
+const reuseId = flag('--reuse-id', 'replace a finished run with this id', toggle);
+const content = { input: optional('the input of the run', data()), ...time, priority };
+const newRun = { id: run.id, ...content, reuseId };
 /** Maximum number of runs in one request, which must finish within the deadline of a call even with a slow registry. */
 const startedRunsMax = 10_000;
 // Runs may be stored as registry keys, so the registry permissions already allow reading and changing them.
 const view = { right: ['view', 'registry'], hasStrictQuery: true } as const;
 const change = { right: ['manage', 'registry'], hasStrictQuery: true, audit: ['name', 'id'] } as const;
+const changeJob = { ...change, audit: ['name'] } as const;
+const nextPage = optional('next of the response before; repeat the request until there is none');
+const stateOf = <Action extends BulkAction>(action: Action) =>
+  flag('--state <STATE>', 'the state of the runs', choice(bulkStates[action], { required: true }));
 
 /**
  * The operations on jobs, for the command line and the HTTP API. A run is one piece of work of a job.
@@ -58,7 +79,7 @@ const change = { right: ['manage', 'registry'], hasStrictQuery: true, audit: ['n
  * input to the RPC request. A command gets its connection to a node and its terminal in `work`.
  */
 export const operations = [
-  defineGroup('job', 'list, start, cancel and retry the runs of jobs'),
+  defineGroup('job', 'list and pause jobs, and start, cancel, retry and remove their runs'),
   defineOperation({
     ...view,
     summary: 'list the jobs, with their nodes and the numbers of their runs',
@@ -124,16 +145,32 @@ export const operations = [
     wire: wires.start,
     toMethodInput: withTime,
     http: 'POST /api/jobs/start',
+    recorded: { isFrequent: true },
     cli: {
       usage: 'job start <name> <id> [input]',
-      flags: fields({ ...time, priority }),
+      flags: fields({ ...time, priority, reuseId }),
       send: ({ input, ...rest }, work) => withTime({ ...rest, input: work.toValue(input) }),
       lines: startToLine,
     },
   }),
   defineOperation({
-    ...change,
-    audit: ['name'],
+    ...changeJob,
+    summary: 'start a run with a generated id',
+    input: fields({ name, ...content }),
+    namedRight: ['start', 'name'],
+    wire: wires.add,
+    toMethodInput: withTime,
+    http: 'POST /api/jobs/add',
+    recorded: { isFrequent: true },
+    cli: {
+      usage: 'job add <name> [input]',
+      flags: fields({ ...time, priority }),
+      send: ({ input, ...rest }, work) => withTime({ ...rest, input: work.toValue(input) }),
+      lines: addToLine,
+    },
+  }),
+  defineOperation({
+    ...changeJob,
     summary: 'start many runs, and skip those whose ids already exist',
     input: fields({
       name,
@@ -143,6 +180,7 @@ export const operations = [
     wire: wires.startMany,
     toMethodInput: (input) => ({ name: input.name, runs: input.runs.map(withTime) }),
     http: 'POST /api/jobs/start-many',
+    recorded: { isFrequent: true },
   }),
   defineOperation({
     ...change,
@@ -150,6 +188,7 @@ export const operations = [
     input: fields(run),
     wire: wires.cancel,
     http: 'POST /api/jobs/cancel',
+    recorded: { isFrequent: true },
     cli: { usage: 'job cancel <name> <id>', lines: runToLine },
   }),
   defineOperation({
@@ -159,9 +198,99 @@ export const operations = [
     wire: wires.retry,
     toMethodInput: withTime,
     http: 'POST /api/jobs/retry',
+    recorded: { isFrequent: true },
     cli: { usage: 'job retry <name> <id>', lines: runToLine },
   }),
+  defineOperation({
+    ...changeJob,
+    summary: 'let no worker begin a run of a job; running handlers finish',
+    input: fields({ name }),
+    wire: wires.pause,
+    http: 'POST /api/jobs/pause',
+    cli: { usage: 'job pause <name>', lines: pauseToLine },
+  }),
+  defineOperation({
+    ...changeJob,
+    summary: 'end the pause of a job',
+    input: fields({ name }),
+    wire: wires.resume,
+    http: 'POST /api/jobs/resume',
+    cli: { usage: 'job resume <name>', lines: pauseToLine },
+  }),
+  defineOperation({
+    ...changeJob,
+    audit: ['name', 'state'],
+    summary: 'retry up to 1,000 of the runs in a state',
+    input: fields({ name, state: stateOf('retry'), after: nextPage }),
+    wire: wires.retryAll,
+    http: 'POST /api/jobs/retry-all',
+    commands: ['job retry-all'],
+  }),
+  defineCommand({
+    usage: 'job retry-all <name>',
+    summary: 'retry all runs in a state',
+    flags: fields({ state: stateOf('retry') }),
+    run: (runtime, request) => changeAll(runtime, wires.retryAll, request, 'retried'),
+  }),
+  defineOperation({
+    ...changeJob,
+    audit: ['name', 'state'],
+    summary: 'cancel up to 1,000 of the runs in a state',
+    input: fields({ name, state: stateOf('cancel'), after: nextPage }),
+    wire: wires.cancelAll,
+    http: 'POST /api/jobs/cancel-all',
+    commands: ['job cancel-all'],
+  }),
+  defineCommand({
+    usage: 'job cancel-all <name>',
+    summary: 'cancel all runs in a state',
+    flags: fields({ state: stateOf('cancel') }),
+    run: (runtime, request) => changeAll(runtime, wires.cancelAll, request, 'cancelled'),
+  }),
+  defineOperation({
+    ...changeJob,
+    audit: ['name', 'state'],
+    summary: 'remove up to 1,000 of the runs in a state',
+    input: fields({ name, state: stateOf('remove'), after: nextPage }),
+    wire: wires.removeAll,
+    http: 'POST /api/jobs/remove-all',
+    commands: ['job remove-all'],
+  }),
+  defineCommand({
+    usage: 'job remove-all <name>',
+    summary: 'remove all runs in a state',
+    flags: fields({ state: stateOf('remove') }),
+    run: (runtime, request) => changeAll(runtime, wires.removeAll, request, 'removed'),
+  }),
 ];
+
+/** Repeats a bulk action for all pages, and prints the total. */
+async function changeAll(
+  runtime: GuestCommandRuntime,
+  wire: Wire<typeof methods.retryAll>,
+  request: BulkRequest,
+  participle: string,
+): Promise<void> {
+  let count = 0;
+  for await (const one of eachPage((after) => runtime.call(wire, { ...request, after }))) count += one.count;
+  runtime.print({ count }, `${request.state} runs ${participle}: ${count}`);
+}
+
+/** Keeps a request that `isNew` matches away from nodes of 0.3.0, which lack its method or would ignore `reuseId`. */
+function onCapableNodes<W extends Wire>(wire: W, isNew: (input: unknown) => boolean = () => true): W {
+  const findSupportingNodes: Wire['findSupportingNodes'] = async (input, instances) => {
+    if (!isNew(input)) return undefined;
+    const capable = findCapable(await instances(), byMethod('add'));
+    if (capable.length > 0) return capable;
+    throw new ClusterError('incompatible', 'no node supports this request: upgrade the nodes first', { ran: false });
+  };
+  return { ...wire, findSupportingNodes };
+}
+
+function reusesId(input: unknown): boolean {
+  const runs = readField(input, 'runs');
+  return (Array.isArray(runs) ? runs : [input]).some((one) => readField(one, 'reuseId') === true);
+}
 
 /** Converts `at`, a date string or a number, to `atMs`. */
 function withTime<Input extends { readonly at?: string | number }>({

@@ -1,11 +1,11 @@
 import { ClusterError } from '../../base/errors.js';
 import type { HostNode } from '../../host/host-node.js';
-import type { JobInfo, JobStart, JobTime } from './api.js';
+import type { JobInfo, JobStart, JobTime, NewJobRun } from './api.js';
 import { checkCounted } from './check-counted.js';
-import { toListState } from './job-states.js';
+import { type BulkAction, toListState } from './job-states.js';
 import type { NodeJobs } from './node-jobs.js';
 import { queueContract } from './stream/queue-contract.js';
-import { type RunRef, jobsContract, type NewRun, type RunTime } from './wires.js';
+import { type BulkRequest, type RunRef, jobsContract, type NewRun, type RunTime } from './wires.js';
 
 /**
  * Serves the console and the command line, even while no node defines a job. A node with storage also serves the queues
@@ -23,6 +23,16 @@ export function serveJobs({ rpc, parts }: HostNode, load: () => Promise<NodeJobs
     if (isChanged) return run;
     throw new ClusterError('conflict', `the run ${run.id} of ${ref.name} is ${toListState(run)}: ${rule}`);
   };
+  // A job that no node defines may be a misspelling, so the response says so.
+  const noteMissingNode = async <Result>(name: string, change: (jobs: NodeJobs) => Promise<Result>) => {
+    const jobs = await load();
+    const hasNode = await jobs.hasNode(name);
+    return { ...(await change(jobs)), ...(!hasNode && { hasNoNode: true as const }) };
+  };
+  const changePage =
+    (action: BulkAction) =>
+    async ({ name, state, after = '' }: BulkRequest) =>
+      (await load()).changePage(name, action, { state }, after);
   rpc.register(
     jobsContract,
     {
@@ -33,18 +43,16 @@ export function serveJobs({ rpc, parts }: HostNode, load: () => Promise<NodeJobs
       },
       runs: async ({ name, ...options }) => (await load()).list(name, options),
       info,
-      start: async ({ name, ...run }) => {
-        const jobs = await load();
-        const hasNode = await jobs.hasNode(name);
-        const isNew = await jobs.start(name, toStart(run));
-        return hasNode ? { isNew } : { isNew, hasNoNode: true as const };
-      },
-      startMany: async ({ name, runs }) => {
-        const jobs = await load();
-        const hasNode = await jobs.hasNode(name);
-        const isNew = await jobs.startMany(name, runs.map(toStart));
-        return hasNode ? { isNew } : { isNew, hasNoNode: true as const };
-      },
+      start: ({ name, ...run }) =>
+        noteMissingNode(name, async (jobs) => ({ isNew: await jobs.start(name, toStart(run)) })),
+      startMany: ({ name, runs }) =>
+        noteMissingNode(name, async (jobs) => ({ isNew: await jobs.startMany(name, runs.map(toStart)) })),
+      add: ({ name, ...run }) => noteMissingNode(name, async (jobs) => ({ id: await jobs.add(name, toNewRun(run)) })),
+      pause: ({ name }) => noteMissingNode(name, (jobs) => jobs.pause(name).then(() => ({ isPaused: true }))),
+      resume: ({ name }) => noteMissingNode(name, (jobs) => jobs.resume(name).then(() => ({ isPaused: false }))),
+      retryAll: changePage('retry'),
+      cancelAll: changePage('cancel'),
+      removeAll: changePage('remove'),
       cancel: async (ref) => requireChanged(ref, await (await load()).cancel(ref.name, ref.id), 'it has ended already'),
       retry: async (ref) =>
         requireChanged(
@@ -70,14 +78,19 @@ function serveQueues(rpc: HostNode['rpc'], load: () => Promise<NodeJobs>): void 
       read: async ({ job, key }) => (await leaderOf(job)).read(key),
       wait: async ({ job, key }) => (await leaderOf(job)).wait(key),
       list: async ({ job, query }) => (await leaderOf(job)).list(query),
+      catchUp: async ({ job, revision }) => (await leaderOf(job)).catchUp(revision),
       count: async ({ job }) => (await leaderOf(job)).count(),
     },
     { id: 'node' },
   );
 }
 
-function toStart({ id, input, priority, ...time }: NewRun): JobStart {
-  return { id, input, ...(priority !== undefined && { priority }), ...toTime(time) };
+function toStart({ id, reuseId, ...run }: NewRun): JobStart {
+  return { id, ...(reuseId !== undefined && { reuseId }), ...toNewRun(run) };
+}
+
+function toNewRun({ input, priority, ...time }: Omit<NewRun, 'id' | 'reuseId'>): NewJobRun {
+  return { input, ...(priority !== undefined && { priority }), ...toTime(time) };
 }
 
 function toTime({ delayMs, atMs }: RunTime): JobTime {

@@ -10,6 +10,18 @@ export function start(host: FeatureHost<{ readonly drainMs: number }>): NodeJobs
   const { drainMs } = host.options;
   const { contexts } = host.clusterParts;
   const calls = new QueueCalls(host);
-  const deps = { nodeName: host.name, drainMs, registry: host.api(registry), clock, logger, metrics, contexts, calls };
+  const createRunId = (): string =>
+    Array.from(host.environment.secrets.randomBytes(16), (byte) => byte.toString(16).padStart(2, '0')).join('');
+  const deps = {
+    nodeName: host.name,
+    createRunId,
+    drainMs,
+    registry: host.api(registry),
+    clock,
+    logger,
+    metrics,
+    contexts,
+    calls,
+  };
   return new NodeJobs(deps, new QueueLeaders(host, deps), lagsOf(host));
 }

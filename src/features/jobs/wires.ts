@@ -1,6 +1,7 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import { idempotent } from '../../host/operations/wire.js';
 import type { JobInfo, JobListOptions, JobPage, JobSummary } from './api.js';
+import type { JobListState } from './job-states.js';
 
 /** Identifies one run. */
 export interface RunRef {
@@ -19,6 +20,32 @@ export interface NewRun extends RunTime {
   readonly id: string;
   readonly input?: unknown;
   readonly priority?: number;
+  readonly reuseId?: boolean;
+}
+
+/** Requests an action on one page of the runs in a state. */
+export interface BulkRequest {
+  readonly name: string;
+  readonly state: JobListState;
+  readonly after?: string;
+}
+
+/** The response to a `BulkRequest`. */
+export interface BulkPage {
+  /** The number of runs that this request has changed. */
+  readonly count: number;
+  /** Set if more runs remain. It is `after` of the next request. */
+  readonly next?: string;
+}
+
+/** The response of `add`. */
+export interface AddedRun extends Omit<StartedRun, 'isNew'> {
+  readonly id: string;
+}
+
+/** The response of `pause` and `resume`. */
+export interface PauseState extends Omit<StartedRun, 'isNew'> {
+  readonly isPaused: boolean;
 }
 
 /** The response of `startMany`. */
@@ -45,5 +72,11 @@ export const jobsContract = defineService('scalebus.jobs', {
     startMany: call<{ readonly name: string; readonly runs: readonly NewRun[] }, StartedRuns>(),
     cancel: call<RunRef, JobInfo>(),
     retry: call<RunRef & RunTime, JobInfo>(),
+    add: call<{ readonly name: string } & Omit<NewRun, 'id' | 'reuseId'>, AddedRun>(),
+    pause: call<{ readonly name: string }, PauseState>(idempotent),
+    resume: call<{ readonly name: string }, PauseState>(idempotent),
+    retryAll: call<BulkRequest, BulkPage>(),
+    cancelAll: call<BulkRequest, BulkPage>(),
+    removeAll: call<BulkRequest, BulkPage>(),
   },
 });

@@ -15,9 +15,11 @@ import type {
   JobStatus,
   ProxyRun,
 } from '../../../src/features/jobs/api.js';
+import { RetryLaterError, UnrecoverableError } from '../../../src/features/jobs/api/job-errors.js';
 import { jobs as jobsFeature } from '../../../src/features/jobs/feature.js';
 import { listStates } from '../../../src/features/jobs/job-states.js';
 import { hostOf } from '../../../src/host/host-of.js';
+import { eachPage } from '../../../src/host/operations/paging.js';
 import { MemoryRegistry } from '../../../src/testing/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
@@ -87,6 +89,11 @@ const startMany = (many: readonly JobStart[]): Promise<boolean[]> =>
 const save = (lock: JobRun): Promise<number> => sim.settle(sim.node('a').registry.put('/progress', '1', { lock }));
 const workLong = (): Promise<void> => sleep(sim.simulator, 1e9);
 
+function withoutTimes(found: JobStatus | undefined): JobStatus {
+  const { createdAtMs: _createdAtMs, startedAtMs: _startedAtMs, ...rest } = must(found, 'a status');
+  return rest;
+}
+
 /** The run `x` works on b, and a is ready to take it. */
 async function runOnB(handler: JobHandler = workLong, options: JobOptions = {}): Promise<ActiveJobRun> {
   await startNodes('a', 'b');
@@ -94,7 +101,7 @@ async function runOnB(handler: JobHandler = workLong, options: JobOptions = {}):
   await start('x');
   await sim.until(() => runs.length === 1);
   await define('a', options, ({ token }) => token);
-  const now = must(await status('x'), 'a status');
+  const now = withoutTimes(await status('x'));
   if (now.dueAtMs === undefined) assert.deepEqual(now, { id: 'x', state: 'running', attempt: 1, node: 'b' });
   else assert.deepEqual([now.state, now.attempt, now.node], ['waiting', 1, undefined]);
   return must(runs[0], 'a run').run;
@@ -121,7 +128,7 @@ describeStores('jobs that are started', () => {
     await startNodes('a');
     await start('y', 1);
     await start('x', 2);
-    assert.deepEqual(await status('x'), { id: 'x', state: 'waiting', attempt: 0 });
+    assert.deepEqual(withoutTimes(await status('x')), { id: 'x', state: 'waiting', attempt: 0 });
     const { entries } = await sim.settle(sim.node('a').registry.list('/jobs/work/live/runs'));
     assert.deepEqual(
       entries.map(({ value }) => /"id":"\w","input":\d/.exec(value)?.[0]),
@@ -392,7 +399,7 @@ describeStores('a delayed run', () => {
     await define('b', { concurrency: 1 });
     const dueAtMs = sim.simulator.wallMs() + 20_500;
     await sim.settle(sim.node('a').jobs.start('work', { id: 'x', at: new Date(dueAtMs) }));
-    assert.deepEqual(await status('x'), { id: 'x', state: 'waiting', attempt: 0, dueAtMs });
+    assert.deepEqual(withoutTimes(await status('x')), { id: 'x', state: 'waiting', attempt: 0, dueAtMs });
     assert.equal(await start('x'), false);
     await sim.settle(sim.node('a').jobs.start('work', { id: 'past', at: 0 }));
     await wait('past');
@@ -890,5 +897,193 @@ describeStores('a job as a queue', () => {
       [await status('0'), warnings.filter((text) => text.includes('too many ended runs')).length],
       [undefined, 1],
     );
+  });
+});
+
+describeStores('the failure of a run', () => {
+  const refused = (): Error =>
+    new TypeError('fetch failed', { cause: Object.assign(new Error('refused'), { code: 'ECONNREFUSED' }) });
+
+  it('is shown with its cause and stack while the run waits, runs again, and has failed', async () => {
+    await startNodes('a');
+    await define('a', { retry: { attempts: 2, backoff: '1s' } }, async () => {
+      await sleep(sim.simulator, 300);
+      throw refused();
+    });
+    await start('x');
+    await sim.pass(600);
+    const waiting = await status('x');
+    await sim.until(() => runs.length === 2);
+    const all = [waiting, await status('x'), await wait('x')];
+    assert.deepEqual(
+      all.map((one) => [one?.state, one?.error, one?.lastError?.name, one?.lastError?.cause?.code]),
+      [
+        ['waiting', 'fetch failed', 'TypeError', 'ECONNREFUSED'],
+        ['running', undefined, 'TypeError', 'ECONNREFUSED'],
+        ['failed', 'fetch failed', 'TypeError', 'ECONNREFUSED'],
+      ],
+    );
+    assert.match(all[2]?.lastError?.stack ?? '', /^ {4}at refused /);
+    await sim.settle(sim.node('a').jobs.retry('work', 'x', { delay: '1h' }));
+    assert.deepEqual(Object.keys((await status('x')) ?? {}), ['id', 'state', 'attempt', 'createdAtMs', 'dueAtMs']);
+  });
+
+  for (const state of ['done', 'failed']) {
+    it(`or its success has the times of its creation, start and end: ${state}`, async () => {
+      await startNodes('a');
+      await define('a', {}, () => sleep(sim.simulator, 2000).then(() => assert.equal(state, 'done')));
+      await delay('x', 1000);
+      await sim.until(() => runs.length === 1);
+      const running = await status('x');
+      const { createdAtMs = NaN, startedAtMs = NaN, endedAtMs = NaN } = await wait('x');
+      assert.deepEqual([running?.createdAtMs, running?.startedAtMs], [createdAtMs, startedAtMs]);
+      const seconds = [startedAtMs - createdAtMs, endedAtMs - startedAtMs].map((ms) => Math.round(ms / 1000));
+      assert.deepEqual(seconds, [1, 2]);
+    });
+  }
+
+  it('stays after later scheduled runs, is found by its id, and can be retried', async () => {
+    await startNodes('a');
+    await define('a', { at: '*/2 * * * * *' }, () => assert.ok(runs.length > 2, 'down'));
+    await sim.until(() => runs.length === 1);
+    const { id } = must(runs[0], 'a run').run;
+    assert.equal((await wait(id)).error, 'down');
+    await sim.until(() => runs.length === 5, 20_000);
+    const failed = await sim.settle(sim.node('a').jobs.list('work', { state: 'failed' }));
+    assert.deepEqual(
+      failed.runs.map((run) => run.id),
+      [runs[1]?.run.id, id],
+    );
+    assert.equal((await status(id))?.lastError?.name, 'AssertionError');
+    assert.deepEqual([await retry(id), (await wait(id)).state], [true, 'done']);
+  });
+
+  it('is final after an UnrecoverableError', async () => {
+    await startNodes('a');
+    await define('a', { retry: {} }, () => Promise.reject(new UnrecoverableError('gone', { cause: refused() })));
+    await start('x');
+    const { state, attempt, error, lastError } = await wait('x');
+    assert.deepEqual([state, attempt, error, lastError?.cause?.name], ['failed', 1, 'gone', 'TypeError']);
+  });
+
+  it('uses no attempt and no takeover after a RetryLaterError', async () => {
+    await startNodes('a');
+    await define('a', { takeoversMax: 0 }, () => {
+      const time = runs.length % 2 === 0 ? { at: sim.simulator.wallMs() + 2000 } : ({ delay: '2s' } as const);
+      if (runs.length <= 3) throw new RetryLaterError('busy', time);
+    });
+    await start('x');
+    await sim.pass(5500);
+    assert.deepEqual([runs.length, (await status('x'))?.error], [3, 'busy']);
+    const { state, attempt, lastError } = await wait('x');
+    assert.deepEqual([state, attempt, lastError, runs.length], ['done', 1, undefined, 4]);
+    for (const time of [{}, { delayMs: NaN }, { delayMs: -1 }, { at: new Date('soon') }, { delayMs: 1, at: 1 }]) {
+      assert.throws(() => new RetryLaterError('busy', time), { code: 'invalid-options' });
+    }
+  });
+});
+
+describeStores('the controls of a job', () => {
+  const jobs = () => sim.node('a').jobs;
+  const count = async (): Promise<string> => {
+    const [summary] = await sim.settle((await sim.settle(hostOf(sim.node('a')).use(jobsFeature))).summarize());
+    const counts = Object.entries(summary?.runs ?? {}).filter(([, number]) => number > 0);
+    return counts.map(([state, number]) => `${number} ${state}`).join(', ');
+  };
+
+  it('start an id again once its run has ended, for only one of several callers', async () => {
+    await startNodes('a', 'b');
+    await define('a', {}, ({ input }) => sleep(sim.simulator, 500).then(() => input ?? assert.fail('no')));
+    const reuse = (input?: number): Promise<boolean[]> =>
+      sim.settle(
+        Promise.all(programs.map((name) => sim.node(name).jobs.start('work', { id: 'x', input, reuseId: true }))),
+      );
+    for (const input of [1, undefined, 3]) {
+      assert.equal((await reuse(input)).filter(Boolean).length, 1);
+      assert.deepEqual(await reuse(0), [false, false]);
+      assert.equal((await wait('x')).result, input);
+    }
+    assert.deepEqual([await start('x'), runs.length, await count()], [false, 3, '1 done']);
+    assert.deepEqual(await startMany([{ id: 'y' }, { id: 'x', reuseId: true }]), [true, true]);
+  });
+
+  it('generate ids', async () => {
+    await startNodes('a');
+    await define('a', {}, ({ input }) => input);
+    const ids = await sim.settle(Promise.all([1, 2].map((input) => jobs().add('work', { input }))));
+    for (const [index, id] of ids.entries()) assert.equal((await wait(id)).result, index + 1);
+  });
+
+  it('pause all workers and the schedule, and let running handlers finish', async () => {
+    await startNodes('a', 'b');
+    await define('b', {}, ({ id }) => sleep(sim.simulator, id === 'x' ? 6000 : 0));
+    await start('x');
+    await sim.until(() => runs.length === 1);
+    await sim.settle(jobs().pause('work'));
+    await start('y');
+    await define('a', { at: '* * * * * *' });
+    assert.deepEqual([(await wait('x')).state, runs.length, await count()], ['done', 1, '1 waiting, 1 done']);
+    await sim.settle(jobs().resume('work'));
+    assert.equal((await wait('y')).attempt, 1);
+    await sim.until(() => runs.length > 2);
+  });
+
+  it('cancel, retry and remove all runs of a state, over several pages @slow', async function pages() {
+    this.timeout(60_000);
+    await startNodes('a');
+    await startMany(Array.from({ length: 1100 }, (_none, index) => ({ id: `run-${index}` })));
+    await delay('later', 1e9);
+    assert.equal(await sim.settle(jobs().cancelAll('work', { state: 'waiting' })), 1100);
+    assert.equal(await count(), '1 delayed, 1100 cancelled');
+    assert.equal(await sim.settle(jobs().retryAll('work', { state: 'cancelled' })), 1100);
+    assert.equal(await sim.settle(jobs().removeAll('work', { state: 'waiting' })), 1100);
+    assert.deepEqual([await count(), await start('run-0')], ['1 delayed', true]);
+  });
+
+  it('retry each failed run once, abort running ones, and remove finished ones', async () => {
+    await startNodes('a');
+    await define('a', {}, ({ id }) => (id === 'long' ? workLong() : assert.fail('no')));
+    await startMany([{ id: 'long' }, { id: 'x' }, { id: 'y' }]);
+    await sim.pass(500);
+    assert.equal(await sim.settle(jobs().retryAll('work', { state: 'failed' })), 2);
+    await sim.pass(500);
+    assert.deepEqual([runs.length, await sim.settle(jobs().cancelAll('work', { state: 'running' }))], [5, 1]);
+    await sim.pass(500);
+    assert.equal(runs.find(({ run }) => run.id === 'long')?.run.signal.aborted, true);
+    const remove = (state: 'failed' | 'cancelled'): Promise<number> => sim.settle(jobs().removeAll('work', { state }));
+    assert.deepEqual([await remove('failed'), await remove('cancelled'), await count()], [2, 1, '']);
+    await assert.rejects(jobs().removeAll('work', JSON.parse('{"state":"running"}')), { code: 'invalid-options' });
+  });
+
+  it('accept inputs of 256 KiB only in a stream', async () => {
+    await startNodes('a');
+    const input = 'x'.repeat(262_142);
+    await assert.rejects(start('x', `${input}x`), { code: 'too-large' });
+    if (keepers.length === 0)
+      return assert.rejects(start('x', input), { code: 'too-large', message: /needs a stream/ });
+    const ids = Array.from({ length: 20 }, (_none, index) => `run-${index}`);
+    await startMany(ids.map((id) => ({ id, input })));
+    const listed: string[] = [];
+    for await (const page of eachPage((after) => sim.settle(jobs().list('work', { after })))) {
+      listed.push(...page.runs.map(({ id }) => id));
+    }
+    assert.deepEqual(listed, ids);
+    assert.equal(await sim.settle(jobs().cancelAll('work', { state: 'waiting' })), 20);
+    await retry('run-0');
+    await define('a', {}, (run) => run.input === input);
+    assert.equal((await wait('run-0')).result, true);
+    assert.equal(await sim.settle(jobs().start('new', { id: 'x', input })), true);
+  });
+
+  it('count a changed schedule from its first definition, even if no worker is there at its times', async () => {
+    await startNodes('a');
+    const poll = async (at: string): Promise<void> => {
+      await sim.pass(14_000 - (sim.simulator.wallMs() % 10_000));
+      const job = await define('a', { at });
+      await sim.pass(500);
+      await sim.settle(job.stop());
+    };
+    for (const at of ['0/10 * * * * *', '1/10 * * * * *']) for (let round = 0; round < 3; round += 1) await poll(at);
+    assert.equal(runs.map(({ run }) => run.id.at(-6)).join(''), '0011');
   });
 });

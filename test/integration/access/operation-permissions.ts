@@ -50,6 +50,12 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'POST /api/jobs/start-many',
     'POST /api/jobs/cancel',
     'POST /api/jobs/retry',
+    'POST /api/jobs/add',
+    'POST /api/jobs/pause',
+    'POST /api/jobs/resume',
+    'POST /api/jobs/retry-all',
+    'POST /api/jobs/cancel-all',
+    'POST /api/jobs/remove-all',
   ],
   'view streams': ['GET /api/streams', 'GET /api/streams/{stream}'],
   'manage streams': [
@@ -182,7 +188,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   resources:
     'auditHere check get history quotasHere report restoreTenant resumeTenant searchTenants suspendTenant takeUsage tenantAudit tenantInfo tenantQuotas tenantUsage tenants testHere usageHere',
   objects: 'call info types',
-  jobs: 'cancel info jobs retry runs start startMany',
+  jobs: 'add cancel cancelAll info jobs pause removeAll resume retry retryAll runs start startMany',
   devices: 'listeners result',
   'device-secrets': 'rotateProduct',
   files: 'abort begin finish info list read remove sign write',

@@ -202,6 +202,12 @@ describe('the OpenAPI document', function document() {
     await until('jobs/info?name=mail&id=one', 'sent');
     await check('jobs/info?name=mail&id=one', undefined, /sent/);
     await check('jobs/runs?name=mail', undefined, /one/);
+    await check('jobs/pause', { name: 'mail' });
+    await check('jobs/add', { name: 'mail' });
+    await check('jobs/cancel-all', { name: 'mail', state: 'waiting' }, /"count":1/);
+    await check('jobs/retry-all', { name: 'mail', state: 'cancelled' }, /"count":1/);
+    await check('jobs/remove-all', { name: 'mail', state: 'waiting' }, /"count":1/);
+    await check('jobs/resume', { name: 'mail' });
   }
 
   async function checkWorkers(): Promise<void> {

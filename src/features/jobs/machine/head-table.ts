@@ -17,6 +17,8 @@ export interface Claim {
    * key has that function.
    */
   readonly fence?: number | undefined;
+  /** When the claim was made. A claim that is read from the registry has this time in the run's record instead. */
+  readonly atMs?: number;
 }
 
 /**

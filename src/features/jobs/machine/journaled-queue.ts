@@ -28,7 +28,7 @@ type ClaimState = RunChange['expected'];
 
 /**
  * The wire form of a `RunChange`: if the run `key` is in the state `expected` at `version`, it gets the state `next`
- * and the serialized `record`.
+ * and the serialized `record`. The state `unknown` removes it.
  */
 export type SentChange = readonly [
   key: string,
@@ -136,7 +136,7 @@ export class JournaledQueue {
     this.state.claims = addClaims(this.state.claims, offer, runs.length, nowMs);
     return runs.map((run, index) => {
       this.#endEntry();
-      return this.#set(toClaimed(run, { node, worker, fence: fences[index] }, this.#nextVersion()));
+      return this.#set(toClaimed(run, { node, worker, fence: fences[index], atMs: nowMs }, this.#nextVersion()));
     });
   }
 
@@ -177,15 +177,16 @@ export class JournaledQueue {
     }
   }
 
-  #check([key, expected, version]: SentChange, openMax: number): ChangeResult {
+  #check([key, expected, version, next]: SentChange, openMax: number): ChangeResult {
     // An ended scheduled run is stored under another key, which `toQueueKey` returns.
     const head = this.queue.get(key) ?? this.queue.get(toQueueKey(key, true));
     if (toClaimState(head) !== expected || (head?.version ?? 0) !== version) return false;
-    const opens = expected === 'unknown' || expected === 'ended';
+    const opens = next === 'unclaimed' && (expected === 'unknown' || expected === 'ended');
     return opens && this.queue.open.count >= openMax ? 'full' : true;
   }
 
   #apply([key, expected, , next, body]: SentChange): void {
+    if (next === 'unknown') return this.#delete(key);
     const record = next === 'ended' ? findEnded(body) : findRun(body);
     if (record === undefined) throw new ClusterError('incompatible', 'a run has an unknown format: upgrade this node');
     const before = this.queue.get(toQueueKey(key, expected === 'ended'));

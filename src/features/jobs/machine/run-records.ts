@@ -41,6 +41,12 @@ export interface RunRecord {
   readonly progress?: unknown;
   /** Orders the runs that were started in the same registry commit. Not validated when the record is parsed. */
   readonly index?: unknown;
+  /** When the run was stored. Missing if that was done by 0.3.0 or earlier. */
+  readonly createdAtMs?: number | undefined;
+  /** When the latest attempt was claimed. */
+  readonly startedAtMs?: number | undefined;
+  /** The `ErrorRecord` of the latest attempt that threw or timed out. Not validated when the record is parsed. */
+  readonly lastError?: unknown;
   /** A `RunLease`, which `findLease` validates. */
   readonly lease?: unknown;
 }
@@ -95,6 +101,9 @@ export interface EndedRecord {
   readonly isCancelled?: true;
   readonly node: string;
   readonly endedAtMs: number;
+  /** Only a run that is done has this time and `startedAtMs`. A failed one has both in `run`. */
+  readonly createdAtMs?: number | undefined;
+  readonly startedAtMs?: number | undefined;
   /** The exact result as MessagePack in Base64, if JSON would change it. Not validated when the record is parsed. */
   readonly packed?: unknown;
   /**
@@ -111,6 +120,8 @@ export interface EndedRecord {
 export interface ScheduleRecord {
   readonly plan: string;
   readonly untilMs: number;
+  /** Another plan that a worker has defined, but that has not started a run yet. Its times count from `sinceMs`. */
+  readonly changed?: { readonly plan: string; readonly sinceMs: number };
 }
 
 /** The claims that count towards the rate limit, in groups, oldest first. */
@@ -137,7 +148,7 @@ export function createRun(id: string, input?: unknown): RunRecord {
 }
 
 /**
- * True for a run that waits for the start time that `start` or `retry` gave it. The backoff between two attempts does
+ * True for a run that waits for the start time that `start`, `retry` or its first handler gave it. The backoff between two attempts does
  * not count.
  */
 export function isDelayed({ dueAtMs, attempt }: RunRecord): boolean {
@@ -193,18 +204,37 @@ function toRun(value: unknown): RunRecord | undefined {
 
 /** Parses a schedule. Returns `undefined` for an unknown format. */
 export function findSchedule(text: string): ScheduleRecord | undefined {
-  const { plan, untilMs } = readFields(text);
-  return typeof plan === 'string' && typeof untilMs === 'number' ? { plan, untilMs } : undefined;
+  const { plan, untilMs, changed } = readFields(text);
+  if (typeof plan !== 'string' || typeof untilMs !== 'number') return undefined;
+  const { plan: changedPlan, sinceMs }: Fields = Object(changed);
+  if (typeof changedPlan !== 'string' || typeof sinceMs !== 'number') return { plan, untilMs };
+  return { plan, untilMs, changed: { plan: changedPlan, sinceMs } };
 }
 
 /** Parses an ended run. Returns `undefined` for an unknown format. */
 export function findEnded(text: string): EndedRecord | undefined {
-  const { id, state, attempt, node, result, packed, error, endedAtMs, isCancelled, run } = readFields(text);
+  const { id, state, attempt, node, result, packed, error, endedAtMs, isCancelled, run, createdAtMs, startedAtMs } =
+    readFields(text);
   if (typeof id !== 'string' || typeof attempt !== 'number') return undefined;
   if (typeof node !== 'string' || typeof endedAtMs !== 'number') return undefined;
-  if (state === 'done') return { id, state, attempt, node, endedAtMs, result, packed };
+  if (state === 'done')
+    return { id, state, attempt, node, ...readTimes({ createdAtMs, startedAtMs }), endedAtMs, result, packed };
   if (state !== 'failed' || typeof error !== 'string') return undefined;
   return { id, state, attempt, node, endedAtMs, error, ...(isCancelled === true && { isCancelled }), run: toRun(run) };
+}
+
+/** The times of a record, without those that it lacks. */
+export function readTimes({
+  createdAtMs,
+  startedAtMs,
+}: {
+  readonly createdAtMs?: unknown;
+  readonly startedAtMs?: unknown;
+}): { readonly createdAtMs?: number; readonly startedAtMs?: number } {
+  return {
+    ...(typeof createdAtMs === 'number' && { createdAtMs }),
+    ...(typeof startedAtMs === 'number' && { startedAtMs }),
+  };
 }
 
 type Fields = Readonly<Record<string, unknown>>;

@@ -14,7 +14,7 @@ export const runsPerCommit = 32;
 export const streamSupportPrefix = '+';
 
 /** The names of the keys that exist at most once per job. `JobBoard` has a field of the same name for each. */
-const singleKeys = ['schedule', 'full', 'fullOfDelayed', 'rate', 'moved'] as const;
+const singleKeys = ['schedule', 'full', 'fullOfDelayed', 'rate', 'moved', 'paused'] as const;
 
 /**
  * A local mirror of the "live" registry keys of a job, which are those that its workers watch: the workers, the
@@ -42,6 +42,8 @@ export class JobBoard {
   rate: RegistryEntry | undefined;
   /** The marker that exists once the runs have moved from the registry to a stream. */
   moved: RegistryEntry | undefined;
+  /** The marker that exists while no run may begin. */
+  paused: RegistryEntry | undefined;
   /** Characters of the runs that wait for their start time. */
   delayedSize = 0;
   readonly #runs = new Map<string, RegistryEntry>();

@@ -87,7 +87,8 @@ export function findNextMs(job: JobContext, board: JobBoard): number {
   return Math.min(stepSchedule(job, board).nextMs, board.queue.firstDueAtMs, nextMs);
 }
 
-function stepSchedule({ settings, clock }: JobContext, { schedule, queue }: JobBoard): ScheduleStep {
+function stepSchedule({ settings, clock }: JobContext, { schedule, queue, paused }: JobBoard): ScheduleStep {
+  if (paused !== undefined) return { nextMs: Infinity };
   const stored = schedule && findSchedule(schedule.value);
   // Do nothing if the job has no schedule, or if the stored one has an unknown format.
   if (settings.schedule === undefined || (schedule !== undefined && stored === undefined)) return { nextMs: Infinity };
@@ -140,7 +141,7 @@ function findClaimCommit(
     : job.store.isolations.findWorkers(board.queue, takeoversMax, clock.now());
   // While this node tries a run of any job in isolation, claim nothing. That run may crash the process, and new runs
   // would die with it.
-  if (probation.job !== undefined) return undefined;
+  if (probation.job !== undefined || board.paused !== undefined) return undefined;
   const recent = readRecentClaims(board.rate?.value);
   const { count: allowedClaims } = findAllowance(recent, settings, clock.wallMs());
   // Workers of earlier releases ignore priorities, so an old and a new worker may each assign a run to the other, and
@@ -167,7 +168,7 @@ function findClaimCommit(
   const writes: RegistryWrite[] = [];
   for (const run of runs) {
     conditions.push({ path: paths.run(run.key), revision: run.version });
-    writes.push(putRecord(paths.run(run.key), headToRun(toClaimed(run, { node, worker }))));
+    writes.push(putRecord(paths.run(run.key), headToRun(toClaimed(run, { node, worker, atMs: clock.wallMs() }))));
     writes.push({ type: 'put', path: paths.claim(run.key), value: worker, session: registration.session });
   }
   if (settings.rateLimit !== undefined) {

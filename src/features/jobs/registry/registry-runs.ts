@@ -21,6 +21,8 @@ export const delayedSizeMax = 8_000_000;
  * bytes.
  */
 const commitSizeMax = 100_000;
+/** Maximum runs in a commit that replaces ended runs. Each has two conditions and two writes, of etcd's 128. */
+const replacementsPerCommit = 30;
 /** Maximum deletions in one commit, to stay within etcd's limit. */
 const deletionsMax = 50;
 /**
@@ -76,7 +78,7 @@ export class RegistryRuns {
         // and try the others again. If none of them exists, the job may be full.
         const found = await Promise.all(batch.map(({ key }) => this.read(key)));
         if (await this.isMoved()) return false;
-        const unstored = batch.filter((_run, index) => found[index] === undefined);
+        const unstored = batch.filter(({ version }, index) => (found[index]?.version ?? 0) === version);
         if (unstored.length === batch.length) await this.#checkCapacity(unstored, isFull || tries >= triesMax);
         batch = unstored;
       }
@@ -96,6 +98,13 @@ export class RegistryRuns {
     const isUnchanged = (await this.read(change.key))?.version === change.version;
     if (isUnchanged && !(await this.isMoved())) await this.#checkCapacity([change], true);
     return false;
+  }
+
+  /** Removes a run that no worker holds. Returns false if it has changed, or the job has moved. */
+  async remove(run: RunHead): Promise<boolean> {
+    const path = this.#toPath(run);
+    const conditions = [...absent(this.paths.moved), { path, revision: run.version }];
+    return (await this.#registry.commit({ conditions, writes: [{ type: 'delete', path }] })).committed;
   }
 
   async read(key: string): Promise<RunHead | undefined> {
@@ -134,17 +143,19 @@ export class RegistryRuns {
    * of its commit.
    */
   async delete(runs: readonly RunHead[]): Promise<void> {
-    const toPath = ({ key, state }: RunHead): string =>
-      isEndedState(state) ? this.paths.ended(key === lastScheduledKey ? scheduledKey : key) : this.paths.run(key);
     for (let start = 0; start < runs.length; start += deletionsMax) {
       const part = runs.slice(start, start + deletionsMax);
       await this.#registry.commit({
         conditions: part.flatMap((run) =>
-          isEndedState(run.state) ? { path: toPath(run), revision: run.version } : [],
+          isEndedState(run.state) ? { path: this.#toPath(run), revision: run.version } : [],
         ),
-        writes: part.map((run) => ({ type: 'delete', path: toPath(run) })),
+        writes: part.map((run) => ({ type: 'delete', path: this.#toPath(run) })),
       });
     }
+  }
+
+  #toPath({ key, state }: RunHead): string {
+    return isEndedState(state) ? this.paths.ended(key === lastScheduledKey ? scheduledKey : key) : this.paths.run(key);
   }
 
   /**
@@ -199,7 +210,9 @@ export class RegistryRuns {
    * delayed runs, the waiting runs could grow without limit.
    */
   #listFullMarkers(changes: readonly RunChange[]): readonly string[] {
-    if (changes.every(({ expected }) => expected === 'claimed' || expected === 'unclaimed')) return [];
+    const opensNoRun = ({ expected, record }: RunChange): boolean =>
+      expected === 'claimed' || expected === 'unclaimed' || isEndedRecord(record);
+    if (changes.every(opensNoRun)) return [];
     const isDelayed = changes.some(({ record }) => !isEndedRecord(record) && record.dueAtMs !== undefined);
     return isDelayed ? [this.paths.full, this.paths.fullOfDelayed] : [this.paths.full];
   }
@@ -242,10 +255,11 @@ export async function readBoards(registry: Registry): Promise<ReadonlyMap<string
 function* toBatches(runs: readonly RunChange[]): Generator<readonly RunChange[], void> {
   let batch: RunChange[] = [];
   let size = 0;
+  const runsMax = runs.some(({ expected }) => expected === 'ended') ? replacementsPerCommit : runsPerCommit;
   for (const run of runs) {
     const { length } = recordToText(run.record);
     size += length;
-    if (batch.length === runsPerCommit || size > commitSizeMax) {
+    if (batch.length === runsMax || size > commitSizeMax) {
       yield batch;
       [batch, size] = [[], length];
     }

@@ -3,9 +3,14 @@ import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../../base/errors.js';
 import { isTransient } from '../../../base/failures.js';
 import { hashText } from '../../../base/hash.js';
-import { byHello, findMissingCapability } from '../../../host/capabilities.js';
+import { byHello } from '../../../host/capabilities.js';
 import type { FeatureHost } from '../../../host/feature.js';
-import { dataDirectoryCapability, jobStreamsCapability } from '../../../host/member-traits.js';
+import {
+  dataDirectoryCapability,
+  findMembersWithout,
+  jobControlsCapability,
+  jobStreamsCapability,
+} from '../../../host/member-traits.js';
 import { runOutside } from '../../../io/nodejs/async-context.js';
 import { streams } from '../../../state/streams/feature.js';
 import { queueContract } from './queue-contract.js';
@@ -71,18 +76,26 @@ export class QueueCalls {
    * of an earlier release would not find the runs there.
    */
   isUpgrading(): boolean {
-    const { membership, links } = this.#host.clusterParts;
+    const { links } = this.#host.clusterParts;
     const nowMs = this.#host.parts.clock.now();
-    const others = membership.members().filter(({ name, epoch, status }) => {
-      // With a static member list, a member that has never been seen has the epoch 0.
-      return epoch > 0 && (status === 'alive' || status === 'suspect') && name !== this.#host.name;
-    });
     // Members announce their capabilities in the handshake of a link. A member without a link is assumed to lack
     // support for job streams, and to have a data directory.
-    const legacy = findMissingCapability(others, byHello(links, jobStreamsCapability, 'lacking'));
+    const legacy = findMembersWithout(this.#host.clusterParts, jobStreamsCapability, 'lacking');
     const mayHaveDataDirectory = byHello(links, dataDirectoryCapability, 'capable');
     if (legacy.some((name) => !mayHaveDataDirectory({ name }))) this.#legacySeenAtMs = nowMs;
     return (legacy.length > 0 || nowMs < this.#legacySeenAtMs + restartGraceMs) && this.listServers().length > 0;
+  }
+
+  /**
+   * Throws `incompatible` while a member runs 0.3.0 or earlier. A member without a link does not count, because an
+   * operator needs the controls most while nodes are failing.
+   */
+  requireControls(action: string): void {
+    const legacy = findMembersWithout(this.#host.clusterParts, jobControlsCapability, 'capable');
+    if (legacy.length === 0) return;
+    throw new ClusterError('incompatible', `to ${action}, first upgrade ${legacy.slice(0, 10).join(', ')}`, {
+      ran: false,
+    });
   }
 
   /**

@@ -50,6 +50,21 @@ export interface PollResponse {
   readonly ended: readonly number[];
 }
 
+/** A list ends after the run with which it exceeds this size, even if more were requested. */
+const listSizeMax = 4_000_000;
+
+/** The runs of a list that fit into a response. */
+export function cutList(runs: readonly RunHead[]): readonly RunHead[] {
+  let size = 0;
+  const last = runs.findIndex((run) => (size += run.size) > listSizeMax);
+  return last < 0 ? runs : runs.slice(0, last + 1);
+}
+
+/** True if `cutList` may have dropped runs after these. */
+export function mayBeCut(runs: readonly RunHead[]): boolean {
+  return runs.reduce((size, run) => size + run.size, 0) > listSizeMax;
+}
+
 /**
  * The service of every node with a data directory and a registry. All calls except `move` go to the leader of the job's
  * stream.
@@ -67,6 +82,8 @@ export const queueContract = defineService('scalebus.job-queues', {
     /** Waits for a run to end. Returns `undefined` if it does not end within a few seconds. */
     wait: call<JobRef & { readonly key: string }, RunHead | undefined>(),
     list: call<JobRef & { readonly query: RunQuery }, readonly RunHead[]>(),
+    /** Responds when the leader has seen the job's registry keys up to this revision. Unknown to 0.3.0. */
+    catchUp: call<JobRef & { readonly revision: number }>(),
     count: call<JobRef, Record<JobListState, number>>(),
   },
 });

@@ -11,8 +11,8 @@ const topic = '/scalebus/job';
 const emptyEventHead = { source: '', headers: {}, id: undefined, key: undefined, edge: undefined, missed: undefined };
 /** The stream consumer whose position controls retention: the stream deletes the entries before it. */
 const consumer = '$job';
-/** Maximum entries in one write. The log rejects records while too many bytes wait for the disk. */
-const entriesPerWrite = 32;
+/** Maximum entries and bytes of runs in one write. The log rejects records while too many bytes wait for the disk. */
+const [entriesPerWrite, bytesPerWrite] = [32, 4_000_000];
 /** Bytes per read: when loading one body, and when replaying or compacting. */
 const [readBytes, scanBytes] = [64 * 1024, 2 * 1024 * 1024];
 /** Characters of cached entries above which the whole cache is cleared. */
@@ -145,7 +145,7 @@ export class QueueJournal {
     this.#isWriteQueued = false;
     const entries = this.memory.takeEntries();
     try {
-      while (entries.length > 0) await this.#write(entries.splice(0, entriesPerWrite));
+      while (entries.length > 0) await this.#write(takeWrite(entries));
     } catch (cause) {
       this.close();
       if (readField(cause, 'code') === 'disk-full') throw cause;
@@ -220,4 +220,15 @@ export class QueueJournal {
     if (last === undefined) throw new ClusterError('unavailable', `stream ${name} was closed`);
     return last.next;
   }
+}
+
+/** Removes the entries for one write from the start of a list. */
+function takeWrite(entries: JournalEntry[]): readonly JournalEntry[] {
+  let [count, bytes] = [0, 0];
+  for (; count < Math.min(entries.length, entriesPerWrite) && bytes < bytesPerWrite; count += 1) {
+    for (const row of entries[count]?.rows ?? []) {
+      if (typeof row !== 'string' && typeof row.body === 'string') bytes += row.size;
+    }
+  }
+  return entries.splice(0, count);
 }

@@ -12,7 +12,7 @@ import { isTransient } from '../../../base/failures.js';
 import { Listeners } from '../../../base/listeners.js';
 import { Alarm } from '../../../base/time/alarm.js';
 import { cautiousMs, dueNowMs } from '../../../base/time/cautious-time.js';
-import { waitFor, within } from '../../../base/time/waiting.js';
+import { waitFor, waitUntil, within } from '../../../base/time/waiting.js';
 import type { PartialLag } from '../../../host/lags.js';
 import { createExpiryWarning } from '../early-expiry.js';
 import type { JobsDeps } from '../job-deps.js';
@@ -25,7 +25,7 @@ import { WaitingAge } from '../machine/waiting-age.js';
 import { JobBoard } from '../registry/job-board.js';
 import { RegistryRuns } from '../registry/registry-runs.js';
 import { deleteLeftovers, importEnded, importOpen, movedSchedule } from './job-move.js';
-import type { ChangeBatch, Poll, PollResponse } from './queue-contract.js';
+import { type ChangeBatch, cutList, type Poll, type PollResponse } from './queue-contract.js';
 import type { QueueJournal } from './queue-journal.js';
 import { WorkerPolls } from './worker-polls.js';
 
@@ -97,6 +97,9 @@ export class QueueLeader {
   /** The pending `wait` calls, by run key. */
   readonly #waiters = new Map<string, Listeners<void>>();
   readonly #age = new WaitingAge();
+  readonly #boardListeners = new Listeners<void>();
+  /** The registry revision that the board reflects. */
+  #boardRevision = 0;
   #watch: Subscription | undefined;
   #isServing = false;
   /** The earliest time for the next `#maintain`. `Infinity` while one is running. */
@@ -195,7 +198,13 @@ export class QueueLeader {
   }
 
   list(query: RunQuery): Promise<readonly RunHead[]> {
-    return this.#loadConfirmed(this.journal.memory.queue.list(query));
+    return this.#loadConfirmed(cutList(this.journal.memory.queue.list(query)));
+  }
+
+  async catchUp(revision: number): Promise<void> {
+    const hasSeen = (): boolean => this.#boardRevision >= revision;
+    if (await waitUntil(this.#deps.clock, waitCallMsMax, hasSeen, (check) => this.#boardListeners.add(check))) return;
+    throw new ClusterError('unavailable', `the leader of the job ${this.#job} lags behind the registry`);
   }
 
   async count(): Promise<Record<JobListState, number>> {
@@ -223,6 +232,8 @@ export class QueueLeader {
       this.#watch = this.#deps.registry.watch(this.#registryRuns.paths.live).subscribe({
         next: (event) => {
           this.#board.apply(event);
+          this.#boardRevision = event.revision;
+          this.#boardListeners.tell();
           if (this.#isServing) this.#requeueLostRuns();
           resolve();
         },
@@ -254,8 +265,9 @@ export class QueueLeader {
     const { memory: machine } = journal;
     const { clock } = this.#deps;
     machine.release(machine.queue.findDue(dueNowMs(clock), runsPerStep));
+    const { leases, paused } = this.#board;
     const nextMs = Math.min(
-      this.#polls.step((worker) => this.#board.leases.has(worker)),
+      this.#polls.step((worker) => paused === undefined && leases.has(worker)),
       machine.queue.firstDueAtMs,
     );
     this.#age.measure(machine.queue, clock.now());

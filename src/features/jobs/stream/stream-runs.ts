@@ -4,7 +4,7 @@ import { retry } from '../../../base/time/retry.js';
 import { nextTurn, within } from '../../../base/time/waiting.js';
 import type { JobsDeps } from '../job-deps.js';
 import type { JobListState } from '../job-states.js';
-import type { RunHead, RunQuery } from '../machine/job-queue.js';
+import { isEndedState, type RunHead, type RunQuery } from '../machine/job-queue.js';
 import type { ChangeResult, SentChange } from '../machine/journaled-queue.js';
 import { isEndedRecord, recordToText, type RunChange } from '../machine/run-records.js';
 import { jobToStream, type QueueCall } from './queue-calls.js';
@@ -69,12 +69,27 @@ export class StreamRuns {
     }
   }
 
-  async change({ key, expected, version, record, keepsClaim = false }: RunChange): Promise<boolean> {
+  change({ key, expected, version, record, keepsClaim = false }: RunChange): Promise<boolean> {
     const next = isEndedRecord(record) ? 'ended' : keepsClaim ? 'claimed' : 'unclaimed';
+    return this.#submit([key, expected, version, next, recordToText(record)]);
+  }
+
+  /** Removes a run that no worker holds. Returns false if it has changed. A leader of 0.3.0 cannot do this. */
+  remove({ key, state, version }: RunHead): Promise<boolean> {
+    return this.#submit([key, isEndedState(state) ? 'ended' : 'unclaimed', version, 'unknown', '']);
+  }
+
+  /** Resolves when the leader has seen the job's registry keys up to this revision. */
+  catchUp(revision: number): Promise<void> {
+    return this.#callWithRetries((client, options) => client.catchUp({ job: this.#job, revision }, options));
+  }
+
+  async #submit(change: SentChange): Promise<boolean> {
+    const [, expected] = change;
     const result = await new Promise<ChangeResult | undefined>((resolve, reject) => {
       const queue = expected === 'claimed' ? this.#unsentOutcomes : this.#unsent;
       if (queue.length >= unsentMax) return resolve('full');
-      queue.push({ change: [key, expected, version, next, recordToText(record)], resolve, reject });
+      queue.push({ change, resolve, reject });
       if (!this.#isSending) void this.#send();
     });
     if (result !== 'full') return result === true;

@@ -74,13 +74,13 @@ export class WorkerPolls {
   }
 
   /**
-   * Starts scheduled runs, makes claims and responds to polls. Only workers for which `hasLease` is true, because their
-   * ephemeral registry key exists, get runs. Returns the wall-clock time at which there may be more to do.
+   * Starts scheduled runs, makes claims and responds to polls. Only workers for which `mayWork` is true get runs, and
+   * only their schedules apply. Returns the wall-clock time at which there may be more to do.
    */
-  step(hasLease: (worker: string) => boolean): number {
+  step(mayWork: (worker: string) => boolean): number {
     const machine = this.#journaledQueue;
     const nowMs = this.#clock.wallMs();
-    const workers = [...this.#workers.values()].filter(({ poll }) => hasLease(poll.worker));
+    const workers = [...this.#workers.values()].filter(({ poll }) => mayWork(poll.worker));
     const nextTimesMs = workers.map((worker) => this.#schedule(worker));
     const rateAllowanceOf = ({ poll }: Worker) => findAllowance(machine.state.claims, poll, nowMs);
     const eligible = workers.filter((worker) => rateAllowanceOf(worker).count > 0);
