@@ -319,10 +319,12 @@ export class ConsoleApp {
       if (audit !== undefined) {
         const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, response) };
         // The audit log has a separate part for refused requests and for routine ones, so that they cannot push out the
-        // entries of administrators. A request is routine if its operation requires no fixed permission, or if the
-        // caller relies on a permission for single names, such as `append` to one stream.
+        // entries of administrators. A request is routine if its operation is frequent or requires no fixed permission,
+        // or if the caller relies on a permission for single names, such as `append` to one stream.
         const isNonAdministrative =
-          requiredPermission === undefined || findNamedPermission(operation, caller) !== undefined;
+          audit.isFrequent === true ||
+          requiredPermission === undefined ||
+          findNamedPermission(operation, caller) !== undefined;
         const kind = isNonAdministrative || result === 'unauthorized' ? 'other' : 'administration';
         const entry = { ...caller.author, from: request.from, ...change, result };
         if (audit.isPolled === true) this.#recordPoll(entry);

@@ -390,6 +390,7 @@ export const operations = [
     wire: cancel,
     audit: ['device', 'id'],
     http: 'POST /api/devices/cancel',
+    recorded: { isFrequent: true },
     commands: ['device cancel'],
   }),
   defineCommand({

@@ -137,6 +137,7 @@ export const operations = [
     wire: wires.sign,
     tenants: tenantCallWithFile,
     http: 'POST /api/files/sign',
+    recorded: { isFrequent: true },
     cli: { usage: 'file sign <name>', lines: signedToLines },
   }),
 ];

@@ -23,6 +23,18 @@ describe('the audit log and the command line', function audit() {
     assert.deepEqual([code, ...entries.map(({ result }) => result)], [0, 'done']);
   });
 
+  it('keeps the change of an administrator through a thousand job starts and registry writes @slow', async () => {
+    const { node, client } = await consoles.start({ registry: true });
+    await client.text('jobs/pause', { name: 'mail' });
+    for (let round = 0; round < 20; round += 1) {
+      const ids = Array.from({ length: 50 }, (_none, index) => `${round}-${index}`);
+      await Promise.all(ids.map((id) => client.text('jobs/start', { name: 'mail', id })));
+      await Promise.all(ids.map((value) => client.text('registry/put', { path: '/a', value })));
+    }
+    const count = (action: string): number => auditOf(node).read(action, 2000).length;
+    assert.deepEqual([count('jobs/pause'), count('jobs/start') + count('registry/put')], [1, 1000]);
+  });
+
   it('records each change once, also from a node without a console, and no value or password', async () => {
     const { node, client } = await consoles.start({ registry: true, data: consoles.folder() });
     await createMqttBroker(node, { listen: '127.0.0.1:0', devices: true }).start();

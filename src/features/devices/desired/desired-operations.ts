@@ -66,6 +66,7 @@ export const desiredOperations = [
     // For a caller that is a tenant, add the tenant's prefix to the names in the input, and remove it from the result.
     tenants: { input: toClusterTarget, output: toTenantValues },
     http: 'POST /api/devices/want',
+    recorded: { isFrequent: true },
     audit: ['target'],
     commands: ['device want'],
   }),
@@ -97,6 +98,7 @@ export const desiredOperations = [
     relay: callInScope,
     tenants: { input: toClusterTarget, output: unchanged },
     http: 'POST /api/devices/unwant',
+    recorded: { isFrequent: true },
     audit: ['target'],
     cli: {
       usage: 'device unwant <target>',
