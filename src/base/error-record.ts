@@ -59,6 +59,6 @@ function readFrames(thrown: unknown): string {
   const stack = readField(thrown, 'stack');
   if (typeof stack !== 'string') return '';
   const first = stack.search(/^ {4}at /m);
-  if (first < 0) return thrown instanceof Error && stack.endsWith(thrown.message) ? '' : stack;
-  return stack.slice(first);
+  if (first >= 0) return stack.slice(first);
+  return stack === `${String(readField(thrown, 'name'))}: ${errorText(thrown)}` ? '' : stack;
 }

@@ -1,4 +1,5 @@
 import { onAbort } from '../../base/abort-listener.js';
+import { toErrorRecord } from '../../base/error-record.js';
 import { ClusterError, readField, withoutCode } from '../../base/errors.js';
 import { checkFunction, checkOptionNames } from '../../base/option-checks.js';
 import { retryDelayMs } from '../../base/time/backoff.js';
@@ -8,6 +9,7 @@ import { createNodeRandom } from '../../io/nodejs/node-random.js';
 import type { SettledTask, WorkTask } from '../../features/workers/api.js';
 import type { ClientTask, WorkOptions, WorkRequest } from './client-types.js';
 import { bodyToError, type ConsoleRequests, toBody } from './console-requests.js';
+import { toFailureFields } from './failure-fields.js';
 
 const backoff = { backoffMs: 100, backoffMaxMs: 2000 };
 /**
@@ -184,15 +186,27 @@ export class ClientWorker {
       if ((await this.#sendWithRetries({ id, result })) === 'lost' && !abort.signal.aborted) this.#report(lostError());
     } catch (thrown) {
       stopRenewing();
-      const { code, message, details } = ClusterError.from(thrown, 'handler-failed');
       if (!abort.signal.aborted) this.#report(thrown);
-      const error = withoutCode(message).slice(0, 1000);
-      await this.#sendUpdate({ id, error, ...(forwardedCodes.has(code) && { code, details }) }, abort);
+      await this.#sendFailure(id, thrown, abort);
     }
     this.#running.delete(id);
     this.#reportBusy();
     this.#freeCount += 1;
     this.#waiting.shift()?.();
+  }
+
+  async #sendFailure(id: string, thrown: unknown, controller: AbortController): Promise<void> {
+    const { code, details } = ClusterError.from(thrown, 'handler-failed');
+    const error = withoutCode(toErrorRecord(thrown).message);
+    const update = { id, error, ...(forwardedCodes.has(code) && { code, details }) };
+    try {
+      const lease = await this.#sendWithRetries({ ...update, ...toFailureFields(thrown) });
+      if (lease !== 'held') controller.abort(lostError());
+    } catch (refusal) {
+      // A node of 0.3.0 accepts only the message.
+      if (String(readField(refusal, 'code')).startsWith('invalid-')) await this.#sendUpdate(update, controller);
+      else this.#report(refusal);
+    }
   }
 
   /**

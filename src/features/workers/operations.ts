@@ -87,6 +87,13 @@ function readEntry(entry: SettleEntry): SettleEntry {
   if (error === undefined && (code ?? details) !== undefined) {
     throw new ClusterError('invalid-options', 'code and details need error');
   }
+  const retries = [entry.retry === false, entry.retryDelayMs !== undefined, entry.retryAtMs !== undefined];
+  if (retries.filter(Boolean).length > 1 || (error === undefined && (retries.includes(true) || entry.exception))) {
+    throw new ClusterError(
+      'invalid-options',
+      'give exception, and one of retry, retryDelay and retryAtMs, only with error',
+    );
+  }
   const hasOnlyProgress = entry.progress === null && result === undefined && error === undefined;
   return { ...entry, progress, working: working || hasOnlyProgress };
 }

@@ -15,7 +15,7 @@ import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
 import { aroundDelivery, reportsFailures, type SinkOptions } from '../../cluster/bus/bypass.js';
 import { groupOnlyCapability } from '../../cluster/bus/bypass-mark.js';
 import type { CancelTimer } from '../../base/clock.js';
-import { ClusterError, withoutCode } from '../../base/errors.js';
+import { ClusterError } from '../../base/errors.js';
 import { WarningLog } from '../../base/warning-log.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import { every } from '../../base/time/every.js';
@@ -116,8 +116,7 @@ async function prepareJob({ host, take, id }: SourceDeps): Promise<Attach> {
 
 /** Returns or throws what the handler of a job would for this outcome. */
 export function toRunResult(outcome: Outcome): unknown {
-  // A run stores only the error's message, which the code would clutter.
-  if (outcome.kind === 'failed') throw new Error(withoutCode(outcome.error.message));
+  if (outcome.kind === 'failed') throw outcome.thrown ?? outcome.error;
   return toResult(outcome);
 }
 
@@ -145,9 +144,9 @@ async function prepareConsumer({ host, take }: SourceDeps): Promise<Attach> {
     try {
       // If the worker never saw the event, or this node stops, `release(false)` hands it back to the consumer without
       // counting an attempt, and returns a promise. Otherwise `release(true)` only stops extending `ackWait` and
-      // returns `undefined`, so the event is then acknowledged (`done`) or scheduled for a retry (`later`).
+      // returns `undefined`, so the event is then acknowledged (`done`) or scheduled for a retry (`fail`).
       const isTaken = outcome.kind !== 'returned' && outcome.kind !== 'detached';
-      await (release(isTaken) ?? (outcome.kind === 'done' ? event.done() : event.later()));
+      await (release(isTaken) ?? settleEvent(event, outcome));
       resolveStored?.(true);
     } catch (error) {
       resolveStored?.(false);
@@ -161,6 +160,11 @@ async function prepareConsumer({ host, take }: SourceDeps): Promise<Attach> {
       (event) => handle(event, session),
       (run) => every(clock, renewMs, run),
     );
+}
+
+function settleEvent(event: Delivery, outcome: Outcome): Promise<void> {
+  if (outcome.kind === 'done') return event.done();
+  return ConsumedEvent.fail(event, (outcome.kind === 'failed' ? outcome.thrown : undefined) ?? outcome.error);
 }
 
 /**

@@ -16,6 +16,7 @@ import type { Metrics } from '../../io/metrics/api.js';
 import type { SettledTask, WorkTask } from './api.js';
 import type { SettleEntry, Take } from './options.js';
 import type { PendingOutcomes } from './pending-outcomes.js';
+import { toReportedError } from './reported-error.js';
 import type { Resumption } from './wires.js';
 import { readWorkId, toLeaseHolder, type WorkId, writeWorkId } from './work-permissions.js';
 import { workerMetrics } from './worker-metrics.js';
@@ -33,6 +34,7 @@ export interface Offer {
 /**
  * How a task ended.
  * - `done`, `failed`: the worker reported a result or an error. A task that cannot be encoded also fails.
+ *   `error` is for the caller of a service, and `thrown` for a job or a consumer.
  * - `lost`: the lease expired or the session was aborted. The worker may have begun the task.
  * - `detached`: the node stops while the worker holds the task. `holder` names the worker's lease.
  * - `returned`: the task was never sent, so the worker has certainly not begun it.
@@ -41,7 +43,8 @@ export interface Offer {
 export type Outcome =
   | { readonly kind: 'done'; readonly result: unknown }
   | { readonly kind: 'detached'; readonly error: ClusterError; readonly holder: string }
-  | { readonly kind: 'failed' | 'lost' | 'returned' | 'cancelled'; readonly error: ClusterError };
+  | { readonly kind: 'failed'; readonly error: ClusterError; readonly thrown?: Error }
+  | { readonly kind: 'lost' | 'returned' | 'cancelled'; readonly error: ClusterError };
 
 export interface SessionParts {
   readonly clock: Clock;
@@ -471,7 +474,12 @@ function createReturnedOutcome(): Outcome {
   return { kind: 'returned', error: new ClusterError('unavailable', 'the worker has left') };
 }
 
-export function entryToOutcome({ result, error, code, details }: SettleEntry): Outcome {
+export function entryToOutcome(entry: SettleEntry): Outcome {
+  const { result, error, code, details } = entry;
   if (error === undefined) return { kind: 'done', result };
-  return { kind: 'failed', error: new ClusterError(code ?? 'remote', error.slice(0, 1000), { details }) };
+  return {
+    kind: 'failed',
+    error: new ClusterError(code ?? 'remote', error.slice(0, 1000), { details }),
+    thrown: toReportedError(entry),
+  };
 }

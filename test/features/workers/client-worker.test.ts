@@ -3,6 +3,7 @@ import { ClusterError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { ClientWorker } from '../../../src/clients/http/client-worker.js';
 import { ConsoleRequests } from '../../../src/clients/http/console-requests.js';
+import { RetryLaterError } from '../../../src/features/jobs/api/job-errors.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 describe('a client worker that only receives retry', () => {
@@ -82,5 +83,29 @@ describe('a client worker whose responses are cut', () => {
       ['', 0],
       [undefined, undefined],
     ]);
+  });
+});
+
+describe('a client worker whose handler throws', () => {
+  it('reports the cause and the requested retry, and only the message to a node that rejects those', async () => {
+    const sim = new SimCluster(1, ['a']);
+    const requests = new ConsoleRequests('http://127.0.0.1', {}, sim.simulator);
+    const bodies: string[] = [];
+    requests.request = async (_path, body) => {
+      if (bodies.push(String(body)) === 1) throw new ClusterError('invalid-value', 'unknown field');
+      return JSON.parse('{"tasks": [{"status": "ok"}]}');
+    };
+    requests.follow = async (_path, _body, _abort, receive) => {
+      receive('ready', '{"id": "worker", "leaseMs": 30000}');
+      receive('task', '{"id": "task"}');
+    };
+    const fail = (): Promise<never> =>
+      Promise.reject(new RetryLaterError('busy', { delay: '2s', cause: 'status 429' }));
+    await sim.settle(new ClientWorker(requests, { job: 'work', limit: 1 }, fail, { onError: () => undefined }).run());
+    assert.match(
+      bodies[0] ?? '',
+      /"name":"RetryLaterError","stack":" +at .*"message":"status 429".*"retryDelayMs":2000/,
+    );
+    assert.deepEqual(bodies.slice(1), ['{"tasks":[{"id":"task","error":"busy"}]}']);
   });
 });

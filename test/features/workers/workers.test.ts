@@ -56,6 +56,24 @@ describe('workers over HTTP', function suite() {
         );
       });
 
+      it('report the cause and stack of an error, and choose the retry', async () => {
+        const worker = await site.take({ ...job, options: { retry: {} } });
+        await start('x');
+        assert.equal(await site.statusOf('settle', { tasks: [{ id: worker.tasks[0]?.id, retry: false }] }), 400);
+        await site.tell(worker.tasks[0], { error: 'busy', retryDelay: '5s' });
+        await site.pass(4000);
+        assert.deepEqual([seen(worker), (await statusOf('x'))?.lastError], ['x#1', { name: 'Error', message: 'busy' }]);
+        await site.pass(2000);
+        const exception = {
+          name: 'KeyError',
+          stack: 'KeyError: gone\n  File "a.py"',
+          cause: { name: 'OSError', message: 'no' },
+        };
+        await site.tell(worker.tasks[1], { error: 'gone', retry: false, exception });
+        const { state, lastError } = (await statusOf('x')) ?? {};
+        assert.deepEqual([seen(worker), state, lastError], ['x#1 x#1', 'failed', { ...exception, message: 'gone' }]);
+      });
+
       it('lose a run with its lease, also without retry, and get nothing more', async () => {
         const frozen = await site.take({ ...job, lease: '5s' });
         await start('x');

@@ -1,0 +1,13 @@
+import { toErrorRecord } from '../../base/error-record.js';
+import { findRequestedRetry } from '../../features/jobs/api/job-errors.js';
+
+/** The fields of a `work/settle` entry that describe a thrown value beyond its message. Nodes of 0.3.0 reject them. */
+export function toFailureFields(thrown: unknown): Readonly<Record<string, unknown>> {
+  const { message: _message, ...exception } = toErrorRecord(thrown);
+  const retry = findRequestedRetry(thrown);
+  if (retry === undefined) return { exception };
+  if (retry === false) return { exception, retry };
+  return 'atMs' in retry
+    ? { exception, retryAtMs: Math.max(0, retry.atMs) }
+    : { exception, retryDelayMs: retry.delayMs };
+}
