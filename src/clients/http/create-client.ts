@@ -43,8 +43,7 @@ export function createClient(url: string, options: ClusterClientOptions = {}): C
 }
 
 function toName(job: Job): string {
-  // Any other value is sent as it is, so that the node reports it.
-  return typeof job === 'object' && job !== null ? job.name : job;
+  return typeof job === 'object' ? job.name : job;
 }
 
 /** Sends the batches sequentially, so that the runs stay in order. */

@@ -278,13 +278,13 @@ export class NodeJobs implements Jobs {
     return this.#changeAll(job, 'remove', filter);
   }
 
-  /** Applies an action to one page of the runs in a state. `after` is `next` of the previous page, or empty. */
-  async changePage(job: Job, action: BulkAction, filter: StateFilter, after: string): Promise<BulkPage> {
+  /** Applies an action to one page of the runs in a state. `cursor` is `next` of the previous page, or empty. */
+  async changePage(job: Job, action: BulkAction, filter: StateFilter, cursor: string): Promise<BulkPage> {
     checkOptionNames(filter, filterNames, `${action}All`);
     const states: readonly JobListState[] = bulkStates[action];
     const { state } = filter;
     if (!states.includes(state)) throw optionError('state', `give one of ${states.join(', ')}`, state);
-    return changePage(this.#storeOf(job), { action, state, after }, this.#deps);
+    return changePage(this.#storeOf(job), { action, state, after: cursor }, this.#deps);
   }
 
   async #changeAll(job: Job, action: BulkAction, filter: StateFilter): Promise<number> {

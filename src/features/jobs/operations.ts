@@ -68,7 +68,7 @@ const view = { right: ['view', 'registry'], hasStrictQuery: true } as const;
 const change = { right: ['manage', 'registry'], hasStrictQuery: true, audit: ['name', 'id'] } as const;
 const changeJob = { ...change, audit: ['name'] } as const;
 const nextPage = optional('next of the response before; repeat the request until there is none');
-const stateOf = <Action extends BulkAction>(action: Action) =>
+const stateOf = (action: BulkAction) =>
   flag('--state <STATE>', 'the state of the runs', choice(bulkStates[action], { required: true }));
 
 /**
@@ -271,9 +271,9 @@ async function changeAll(
   request: BulkRequest,
   participle: string,
 ): Promise<void> {
-  let count = 0;
-  for await (const one of eachPage((after) => runtime.call(wire, { ...request, after }))) count += one.count;
-  runtime.print({ count }, `${request.state} runs ${participle}: ${count}`);
+  let total = 0;
+  for await (const one of eachPage((after) => runtime.call(wire, { ...request, after }))) total += one.count;
+  runtime.print({ count: total }, `${request.state} runs ${participle}: ${total}`);
 }
 
 /** Keeps a request that `isNew` matches away from nodes of 0.3.0, which lack its method or would ignore `reuseId`. */

@@ -823,7 +823,13 @@ describeStores('a job as a queue', () => {
   it('shows the last progress until the run ends', async () => {
     const run = await runOnB(() => sleep(sim.simulator, 2000));
     await sim.settle(Promise.all([1, 2, 3].map((sent) => run.progress({ sent }))));
-    assert.deepEqual(await status('x'), { id: 'x', state: 'running', attempt: 1, node: 'b', progress: { sent: 3 } });
+    assert.deepEqual(withoutTimes(await status('x')), {
+      id: 'x',
+      state: 'running',
+      attempt: 1,
+      node: 'b',
+      progress: { sent: 3 },
+    });
     assert.throws(() => run.progress('x'.repeat(20_000)), { code: 'too-large' });
     const ended = await wait('x');
     await sim.settle(run.progress(4));
@@ -1059,8 +1065,9 @@ describeStores('the controls of a job', () => {
     await startNodes('a');
     const input = 'x'.repeat(262_142);
     await assert.rejects(start('x', `${input}x`), { code: 'too-large' });
-    if (keepers.length === 0)
+    if (keepers.length === 0) {
       return assert.rejects(start('x', input), { code: 'too-large', message: /needs a stream/ });
+    }
     const ids = Array.from({ length: 20 }, (_none, index) => `run-${index}`);
     await startMany(ids.map((id) => ({ id, input })));
     const listed: string[] = [];

@@ -54,4 +54,22 @@ describe('the Jobs page in Chromium', function inChromium() {
       await confirm('Cancel run');
       assert.equal((await node.jobs.wait('invoice', 'order-19')).isCancelled, true);
     }));
+
+  it('pauses and resumes a job, and removes all its runs of a state', () =>
+    tab.check(async () => {
+      await node.jobs.define('fax', {}, () => 'sent');
+      await tab.open('jobs');
+      await tab.button('Pause', tab.row('Jobs', 'fax')).click();
+      await confirm('Pause');
+      await tab.row('Jobs', /fax.*paused/).waitFor();
+      await node.jobs.startMany('fax', [{ id: 'now' }, { id: 'later', delay: '1h' }]);
+      await tab.button('Resume', tab.row('Jobs', 'fax')).click();
+      await confirm('Resume');
+      assert.equal((await node.jobs.wait('fax', 'now')).result, 'sent');
+      await tab.open('jobs?job=fax&state=delayed');
+      await tab.button('Remove all').click();
+      await confirm('Remove all');
+      await tab.see('No run matches.');
+      assert.equal(await node.jobs.status('fax', 'later'), undefined);
+    }));
 });

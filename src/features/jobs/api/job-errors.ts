@@ -51,8 +51,9 @@ export function findRequestedRetry(thrown: unknown): RetryTime | false | undefin
 
 function toRetryTime(time: JobTime): RetryTime {
   const delayMs = findGivenMs('delay', time.delay, time.delayMs);
-  if ((delayMs === undefined) === (time.at === undefined))
+  if ((delayMs === undefined) === (time.at === undefined)) {
     throw optionError('delay', 'give either delay or at', delayMs);
+  }
   if (delayMs !== undefined) {
     if (typeof delayMs === 'number' && delayMs >= 0 && delayMs <= delayMsMax) return { delayMs: Math.ceil(delayMs) };
     throw optionError('delay', 'give a time from 0 to 3650d', delayMs);

@@ -217,8 +217,9 @@ export function findEnded(text: string): EndedRecord | undefined {
     readFields(text);
   if (typeof id !== 'string' || typeof attempt !== 'number') return undefined;
   if (typeof node !== 'string' || typeof endedAtMs !== 'number') return undefined;
-  if (state === 'done')
+  if (state === 'done') {
     return { id, state, attempt, node, ...readTimes({ createdAtMs, startedAtMs }), endedAtMs, result, packed };
+  }
   if (state !== 'failed' || typeof error !== 'string') return undefined;
   return { id, state, attempt, node, endedAtMs, error, ...(isCancelled === true && { isCancelled }), run: toRun(run) };
 }

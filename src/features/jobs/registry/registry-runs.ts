@@ -210,8 +210,6 @@ export class RegistryRuns {
    * delayed runs, the waiting runs could grow without limit.
    */
   #listFullMarkers(changes: readonly RunChange[]): readonly string[] {
-    const opensNoRun = ({ expected, record }: RunChange): boolean =>
-      expected === 'claimed' || expected === 'unclaimed' || isEndedRecord(record);
     if (changes.every(opensNoRun)) return [];
     const isDelayed = changes.some(({ record }) => !isEndedRecord(record) && record.dueAtMs !== undefined);
     return isDelayed ? [this.paths.full, this.paths.fullOfDelayed] : [this.paths.full];
@@ -267,6 +265,10 @@ function* toBatches(runs: readonly RunChange[]): Generator<readonly RunChange[],
     batch.push(batch.length === 0 ? run : { ...run, record: { ...run.record, index: batch.length } });
   }
   yield batch;
+}
+
+function opensNoRun({ expected, record }: RunChange): boolean {
+  return expected === 'claimed' || expected === 'unclaimed' || isEndedRecord(record);
 }
 
 function absent(...paths: readonly string[]): readonly RegistryCondition[] {

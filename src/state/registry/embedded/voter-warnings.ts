@@ -67,13 +67,7 @@ export function checkRegistrySize(bytes: number): readonly HealthFinding[] {
   const percent = Math.floor((100 * bytes) / stateLimits.bytesMax);
   if (percent < nearlyFullPercent) return [];
   const finding = { subject: 'size of the registry', remedy: 'Delete keys, resources or runs of jobs.' };
-  if (percent < 100)
-    return [
-      {
-        ...finding,
-        kind: 'notice',
-        message: `It is at ${percent} % of its limit, so jobs cannot store new runs in it.`,
-      },
-    ];
+  const message = `It is at ${percent} % of its limit, so jobs cannot store new runs in it.`;
+  if (percent < 100) return [{ ...finding, kind: 'notice', message }];
   return [{ ...finding, kind: 'stopped', message: 'It has reached its limit, so the registry refuses writes.' }];
 }
