@@ -23,12 +23,16 @@ for (const store of ['a stream', 'the registry']) {
 
     const node = (name: string): ClusterNode => nodes.get(name) ?? assert.fail(`${name} does not run`);
 
-    async function start(product: Product, name: string): Promise<void> {
+    async function startNode(product: Product, name: string): Promise<void> {
       const voters = names.map((_name, index) => `127.0.0.1:${firstPort + index}`);
       const own = { name, port: firstPort + names.indexOf(name), data: join(folder, name) };
       const common = { host: '127.0.0.1', seeds: voters, registry: { voters }, logger: quiet, drainMs: 500 };
       nodes.set(name, product.createNode({ ...own, ...common, label: `job-controls-${process.pid}` }));
       await node(name).start();
+    }
+
+    async function start(product: Product, name: string): Promise<void> {
+      await startNode(product, name);
       // A worker that is no member keeps the runs in the registry.
       if (store === 'the registry') await node(name).registry.put('/jobs/mail/live/nodes/outsider', '+0');
       await node(name).jobs.define('mail', {}, ({ id, input }) => {
@@ -81,6 +85,24 @@ for (const store of ['a stream', 'the registry']) {
       assert.equal(await jobs.removeAll('mail', { state: 'delayed' }), 1);
       await jobs.resume('mail');
       assert.deepEqual([(await jobs.wait('mail', 'failed')).result, await isMoved()], [7, store === 'a stream']);
+    });
+
+    if (store === 'a stream') return;
+
+    it('lets a full registry end runs only when no voter of that release is left', async () => {
+      await node('c').stop();
+      await start(old, 'c');
+      const { jobs, registry } = node('a');
+      await jobs.start('fax', { id: 'x' });
+      for (let index = 0; index < 128; index += 1) await registry.put(`/ballast/${index}`, 'x'.repeat(0x10_0000));
+      await assert.rejects(jobs.cancel('fax', 'x'), { code: 'disk-full' });
+      await node('c').stop();
+      await startNode(today, 'c');
+      await eventually('the run is cancelled', async () => {
+        const [result] = await Promise.allSettled([jobs.cancel('fax', 'x')]);
+        return result.status === 'fulfilled';
+      });
+      assert.equal((await node('c').jobs.status('fax', 'x'))?.isCancelled, true);
     });
   });
 }

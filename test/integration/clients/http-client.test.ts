@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict';
+import { toErrorRecord } from '../../../src/base/error-record.js';
+import { UnrecoverableError } from '../../../src/features/jobs/api/job-errors.js';
+import { defineJob } from '../../../src/features/jobs/define-job.js';
 import { once } from 'node:events';
 import { type ClientTask, type ClusterClient, createClient } from '../../../src/clients/http/index.js';
 import { type ClusterNode, createConsole, defineError, type NodeConsole } from '../../../src/index.js';
@@ -34,6 +37,17 @@ describe('scalebus/client', function suite() {
     assert.deepEqual(await client.startJobs('mail', [run, { id: 'c', priority: 1 }]), [false, true]);
     assert.equal((await client.jobInfo('mail', run.id)).dueAtMs, run.at.getTime());
     await assert.rejects(client.jobInfo('mail', 'absent'), { code: 'not-found' });
+  });
+
+  it('takes the contract of a job, generates an id, and lets a handler fail without a retry', async () => {
+    const hook = defineJob<number, string>('hook');
+    const id = await client.addJob(hook, { input: 1 });
+    assert.equal(await client.startJob(hook, { id, input: 2, reuseId: true }), false);
+    const gone = new UnrecoverableError('gone', { cause: new RangeError('status 410') });
+    await client.work({ job: 'hook', limit: 1, options: { retry: {} } }, () => Promise.reject(gone), quiet());
+    const { state, lastError } = await client.jobInfo(hook, id);
+    assert.deepEqual([state, lastError], ['failed', toErrorRecord(gone)]);
+    assert.equal(await client.startJob(hook, { id, input: 2, reuseId: true }), true);
   });
 
   it('splits runs that are too large or too many for one request', async () => {

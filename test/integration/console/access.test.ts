@@ -57,6 +57,9 @@ describe('accounts and roles in the console', function access() {
       '/api/log/level': [{ level: 'debug' }, 403],
       '/api/relay': [relayedMembers, 403],
       '/api/jobs/start-many': [{ name: 'a', runs: [{ id: 'a' }] }, 403],
+      '/api/jobs/retry-all': [{ name: 'a', state: 'failed' }, 403],
+      '/api/jobs/cancel-all': [{ name: 'a', state: 'waiting' }, 403],
+      '/api/jobs/remove-all': [{ name: 'a', state: 'done' }, 403],
       '/api/work/take': [{ job: 'a' }, 403],
       '/api/work/settle': [{ tasks: [{ id: 'n0/1/1/1/join/workers' }] }, 403],
     };
