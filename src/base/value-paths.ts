@@ -48,4 +48,15 @@ export function keyToPath(key: string): string {
   return key.includes('.') || key.includes('\\') ? key.replaceAll(/[.\\]/g, String.raw`\$&`) : key;
 }
 
+/** Splits a path at its dots. A backslash escapes the next character. */
+export function pathToKeys(path: string): string[] {
+  if (!path.includes('\\')) return path.split('.');
+  const keys = [''];
+  for (const [part, escaped] of path.matchAll(/\\(.)|./gs)) {
+    if (part === '.') keys.push('');
+    else keys.push(`${keys.pop()}${escaped ?? part}`);
+  }
+  return keys;
+}
+
 const depthMax = 32;

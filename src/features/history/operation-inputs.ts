@@ -115,6 +115,12 @@ export const importInputs = {
     'read a column as device, property, value or another property; can be repeated',
     pairsOf('column'),
   ),
+  prefixColumn: flag(
+    '--prefix-column <TITLE>',
+    'put the cells of a column before the names of the properties, such as a measurement or tag of InfluxDB; can be repeated',
+    list(anyText, { max: 100 }),
+  ),
+  skipColumn: flag('--skip-column <TITLE>', 'ignore a column; can be repeated', list(anyText, { max: 1000 })),
   unit: flag(
     '--unit <PROPERTY=UNIT>',
     'read cells such as 950 W and 1.2 kW as numbers in this unit; can be repeated',

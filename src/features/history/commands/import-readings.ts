@@ -54,8 +54,8 @@ export async function importReadings(
   // The survey is a first pass over the file, which detects its formats.
   const onSurvey = (line: number): void => progress(() => `checking the file, at line ${line}`);
   try {
-    const file = await openReadingsFile(handle, { ...flags, onSurvey });
-    await importer.read(file, file.columns.some(({ role }) => role === 'reading') ? await fetchProducts(runtime) : []);
+    const products = await fetchProducts(runtime);
+    await importer.read(await openReadingsFile(handle, { ...flags, products, onSurvey }), products);
   } catch (error) {
     const { readings } = importer.counts;
     if (!dryRun && readings > 0) {
@@ -75,10 +75,11 @@ export async function importReadings(
   if (bad > 0) throw new ClusterError('invalid-value', 'correct the bad rows and import the file again');
 }
 
-/** Fetches the product models. They are only used for warnings, so the import continues if this fails. */
+/** Fetches the product models. An account may lack the permission for them, so a failure is only a warning. */
 function fetchProducts(runtime: GuestCommandRuntime): Promise<readonly ProductModel[]> {
   return listProducts(runtime).catch((error: unknown) => {
-    runtime.terminal.note(escapeControls(`the columns are not compared with the products: ${errorText(error)}`));
+    const effect = 'the columns are not compared with the products, so their names, types and units do not apply';
+    runtime.terminal.note(escapeControls(`warning: ${effect}: ${errorText(error)}`));
     return [];
   });
 }

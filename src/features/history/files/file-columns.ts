@@ -10,7 +10,8 @@ import { findTimeColumns, isTimeTitle, type TableHead, toKey } from './time-colu
 export const valueRoles = ['value', 'number', 'text', 'boolean', 'long', 'unsignedlong'] as const;
 
 /**
- * The meaning of a column. `reading` means that its title is the path of a property, and `unused` that it has no title.
+ * The meaning of a column. `reading` means that its title is the path of a property, `prefix` that its cell begins the
+ * path of each property in the row, and `unused` that it has no title.
  */
 export type Role =
   | 'device'
@@ -19,6 +20,7 @@ export type Role =
   | 'time of day'
   | 'skipped'
   | 'property'
+  | 'prefix'
   | 'type'
   | (typeof valueRoles)[number]
   | 'reading'
@@ -27,6 +29,8 @@ export type Role =
 export interface FileColumn {
   readonly title: string;
   readonly role: Role;
+  /** Set for a skipped column that identifies a series in the source, such as a tag of InfluxDB. */
+  readonly isSeriesKey?: true;
 }
 
 const keyRoles: ReadonlyMap<string, Role> = new Map([
@@ -42,7 +46,13 @@ const entityTitles: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Columns of an InfluxDB export that only describe its query. */
-const influxTitles: ReadonlySet<string> = new Set(['result', 'table', '_start', '_stop', '_measurement']);
+const influxTitles: ReadonlySet<string> = new Set(['result', 'table', '_start', '_stop']);
+
+/** The roles with which a column takes part in identifying a reading. */
+const identifyingRoles: ReadonlySet<Role> = new Set(['device', 'product', 'property', 'prefix', 'time', 'time of day']);
+
+/** The roles that any number of columns can have. */
+const repeatableRoles: ReadonlySet<Role> = new Set(['unused', 'skipped', 'prefix']);
 
 /** Whether these titles are the header of an InfluxDB query result, pivoted or not. */
 export function isInfluxHeader(titles: readonly string[]): boolean {
@@ -62,9 +72,10 @@ export function isKeyTitle(title: string): boolean {
  */
 export function findColumns(
   originalHead: TableHead,
-  { timeColumn, rename = {} }: FileOptions,
+  options: FileOptions,
   toTitle = (cell: string) => cell,
 ): readonly FileColumn[] {
+  const { timeColumn, rename = {} } = options;
   const head = { ...originalHead, titles: renameTitles(originalHead.titles, rename) };
   // If a row describes an interval, only one column gives its time. The other bounds of the interval are skipped.
   const { time, timeOfDay, intervalBounds: ends } = findTimeColumns(head, timeColumn);
@@ -77,19 +88,29 @@ export function findColumns(
     return hasEntities ? (entityTitles.get(title) ?? title) : title;
   });
   const isLong = titles.some((title) => toKey(title) === 'property');
+  const prefixes = findNamedColumns('--prefix-column', options.prefixColumn, originalHead, head);
+  const skipped = findNamedColumns('--skip-column', options.skipColumn, originalHead, head);
   const roleAt = (at: number): Role => {
     if (at === time || at === timeOfDay) return at === time ? 'time' : 'time of day';
-    const title = titles[at] ?? '';
-    const role = findRole(title, isLong);
-    // In InfluxDB, `type` is a tag like any other.
-    return ends.includes(at) || (isInflux && (influxTitles.has(title) || role === 'type')) ? 'skipped' : role;
+    if (prefixes.has(at)) return 'prefix';
+    return isIgnored(at) ? 'skipped' : findRole(titles[at] ?? '', isLong);
   };
-  const columns = head.titles.map((cell, at) => ({ title: toTitle(cell), role: roleAt(at) }));
+  const isIgnored = (at: number): boolean =>
+    skipped.has(at) || ends.includes(at) || (isInflux && influxTitles.has(titles[at] ?? ''));
+  const toColumn = (cell: string, at: number): FileColumn => {
+    const [title, role] = [toTitle(cell), roleAt(at)];
+    // A Parquet file does not mark its tags, so they are all that has no other use. In InfluxDB, `type` is a tag too.
+    const isKey =
+      head.keyColumns?.has(at) ?? (isInflux && (role === 'skipped' || role === 'type' || cell === '_measurement'));
+    const isUsed = identifyingRoles.has(role) || (role === 'value' && cell !== originalHead.titles[at]);
+    return isKey && !isUsed && !isIgnored(at) ? { title, role: 'skipped', isSeriesKey: true } : { title, role };
+  };
+  const columns = head.titles.map(toColumn);
   const seen = new Map<string, string>();
   for (const { title, role } of columns) {
     const key = role === 'reading' ? `reading ${title}` : role;
     const other = seen.get(key);
-    if (other !== undefined && role !== 'unused' && role !== 'skipped') {
+    if (other !== undefined && !repeatableRoles.has(role)) {
       throw invalid(`the columns ${other} and ${title} mean the same: rename one`);
     }
     seen.set(key, title);
@@ -103,6 +124,17 @@ export function findColumns(
 /** Creates the error for a file or a row that cannot be read. */
 export function invalid(message: string): ClusterError {
   return new ClusterError('invalid-value', message);
+}
+
+/** Returns the indexes of the columns that a flag names, by their titles before or after `--rename`. */
+function findNamedColumns(flag: string, names: readonly string[] = [], ...heads: TableHead[]): ReadonlySet<number> {
+  return new Set(
+    names.map((name) => {
+      const at = heads.map(({ titles }) => titles.indexOf(name)).find((index) => index >= 0);
+      if (at !== undefined) return at;
+      throw invalid(`${flag}: there is no column ${name} among ${heads[0]?.titles.slice(0, 20).join(', ')}`);
+    }),
+  );
 }
 
 /** Numbers repeated property titles, as in `Usage (2)`, and then applies `rename`. */

@@ -1,4 +1,5 @@
 import type { DateOrder } from '../../../config/table-dates.js';
+import type { ProductModel } from '../../devices/api/product.js';
 import type { RepeatedHour } from './repeated-hours.js';
 
 /** The user's options for reading a file with `scalebus readings import`. */
@@ -14,6 +15,12 @@ export interface FileOptions {
   readonly timeColumn?: readonly string[] | undefined;
   /** New column titles, keyed by the old ones. */
   readonly rename?: Readonly<Record<string, string>> | undefined;
+  /** Titles of the columns whose cells are put before the name of each property, with a dot. */
+  readonly prefixColumn?: readonly string[] | undefined;
+  /** Titles of the columns that are ignored. */
+  readonly skipColumn?: readonly string[] | undefined;
+  /** The products, whose declared names, types and units apply to the cells as they do to a report. */
+  readonly products?: readonly ProductModel[] | undefined;
   /** The target unit of each property whose cells include a unit. */
   readonly unit?: Readonly<Record<string, string>> | undefined;
   readonly dateFormat?: DateOrder | 'days1900' | 'days1904' | undefined;
@@ -24,6 +31,14 @@ export interface FileOptions {
 
 /** Formats a flag such as `--rename 'CO2 (ppm)=co2'`, quoted so that it can be pasted into a shell. */
 export function pairToFlag(flag: 'rename' | 'unit', name: string, value: string): string {
-  const pair = `${name}=${value}`.replaceAll("'", String.raw`'\''`);
-  return `--${flag} '${pair}'`;
+  return `--${flag} ${quote(`${name}=${value}`)}`;
+}
+
+/** Formats a flag that names a column, so that it can be pasted into a shell. */
+export function titleToFlag(flag: 'prefix-column' | 'skip-column', title: string): string {
+  return `--${flag} ${/^\w+$/.test(title) ? title : quote(title)}`;
+}
+
+function quote(text: string): string {
+  return `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }

@@ -54,7 +54,7 @@ export async function openTable(table: Table, options: FileOptions): Promise<Rea
     hourByLine.size === 0
       ? []
       : [`${hourByLine.size} rows are in an hour that the clocks repeat, and go by their order`];
-  const notes = [...checker.describe(), ...repeated, ...reader.values.describe()];
+  const notes = [...checker.describe(), ...repeated, ...reader.describe()];
   return { columns: table.columns, notes, rows: readRows(table, reader, hourByLine) };
 }
 
@@ -163,7 +163,7 @@ class SkippedColumns {
     if (this.#firstConflictLine === undefined) return;
     throw invalid(
       `line ${this.#firstConflictLine} would overwrite an earlier reading with another ${this.#titles.join(' or ')}: ` +
-        'make that column part of the property, give --rename TITLE=device, or remove it',
+        'give --prefix-column TITLE to make that column part of the property, or --rename TITLE=device',
     );
   }
 }

@@ -1,6 +1,8 @@
 import { isDateCell } from '../../../config/table-dates.js';
 import { type NumberHints, TableNumbers } from '../../../config/table-numbers.js';
 import { describeGiven } from '../../../base/option-checks.js';
+import type { ValueModel } from '../../devices/api/product.js';
+import { unitToText } from '../../devices/api/unit-text.js';
 import type { HistoryValue } from '../api.js';
 import { invalid } from './file-columns.js';
 import { type FileOptions, pairToFlag } from './file-options.js';
@@ -45,7 +47,8 @@ interface Tally {
 /**
  * Parses the value cells of a file for `scalebus readings import`. The meaning of a cell can depend on the others:
  * `1.250` may have a decimal point or a thousands separator. So first pass every cell to `learn`, and only then call
- * `read`. `path` names the property, and `type` is empty unless the row specifies one.
+ * `read`. `path` names the property, and `type` is empty unless the row specifies one, and `model` is what the product
+ * declares for the property.
  */
 export class ValueReader {
   readonly #numbers: TableNumbers;
@@ -59,8 +62,8 @@ export class ValueReader {
     this.#numbers = new TableNumbers(hints);
   }
 
-  learn(path: string, cell: string, type: string): void {
-    if ((type !== '' && type !== 'number') || cell.startsWith("'")) return;
+  learn(path: string, cell: string, type: string, model?: ValueModel): void {
+    if ((type !== '' && type !== 'number') || cell.startsWith("'") || this.#isDeclaredText(path, type, model)) return;
     if (
       isMissing(cell) ||
       missingAmongNumbers.test(cell) ||
@@ -69,7 +72,20 @@ export class ValueReader {
     ) {
       return;
     }
-    this.#count(path, this.#units.has(path) ? splitUnit(cell)[0] : cell);
+    this.#count(path, this.#findTargetUnit(path, model) === undefined ? cell : splitUnit(cell)[0]);
+  }
+
+  /** Whether `--unit` names the property, so that even a string is read as a number. */
+  hasUnitFlag(path: string): boolean {
+    return this.#units.has(path);
+  }
+
+  #isDeclaredText(path: string, type: string, model: ValueModel | undefined): boolean {
+    return type === '' && model?.type === 'text' && !this.#units.has(path);
+  }
+
+  #findTargetUnit(path: string, model: ValueModel | undefined): string | undefined {
+    return this.#units.get(path) ?? (isNumeric(model) ? model?.unit : undefined);
   }
 
   #count(path: string, cell: string): void {
@@ -86,15 +102,20 @@ export class ValueReader {
   }
 
   /** Parses a cell. Returns `undefined` if it has no value. Throws `invalid-value`. */
-  read(path: string, cell: string, type: string): HistoryValue | undefined {
+  read(path: string, cell: string, type: string, model?: ValueModel): HistoryValue | undefined {
     // A leading apostrophe marks a cell as a literal string, as in a spreadsheet. `unprotectText` removes it.
     if (type === 'text') return cell === '' ? undefined : unprotectText(cell);
     if (type === '' && cell.startsWith("'")) return unprotectText(cell);
     const text = unprotectText(cell).trim();
     if (isMissing(text)) return undefined;
-    if (type === '') return findBoolean(text) ?? this.#convertToTargetUnit(path, text) ?? this.#readUntyped(path, text);
-    if (type !== 'number') return readTyped(text, type);
-    return this.#convertToTargetUnit(path, text) ?? Number(this.#findNumber(path, text) ?? this.#refuse(text));
+    if (this.#isDeclaredText(path, type, model)) return text;
+    if (type !== '' && type !== 'number') return readTyped(text, type);
+    const converted = this.#convertToTargetUnit(path, text, model);
+    if (converted !== undefined) return converted;
+    if (type === 'number') return Number(this.#findNumber(path, text) ?? this.#refuse(text));
+    if (!isNumeric(model)) return findBoolean(text) ?? this.#readUntyped(path, text);
+    // A declared number is no identifier, so its leading zeros mean nothing.
+    return findBoolean(text) ?? this.#readUntyped(path, text.replace(/^0+(?=\d+$)/, ''));
   }
 
   /** Yields notes on how values are interpreted, wherever the user might expect something else. */
@@ -117,14 +138,19 @@ export class ValueReader {
     }
   }
 
-  #convertToTargetUnit(path: string, text: string): number | undefined {
-    const target = this.#units.get(path);
+  #convertToTargetUnit(path: string, text: string, model: ValueModel | undefined): number | undefined {
+    const target = this.#findTargetUnit(path, model);
     if (target === undefined) return undefined;
     const [number, unit] = splitUnit(text);
-    if (unit === undefined) return undefined;
+    // Products write a percentage in many ways, such as `%RH`, so without the flag its sign is only dropped.
+    if (unit === undefined || (unit === '%' && !this.#units.has(path))) return undefined;
     const value = convertUnit(Number(this.#findNumber(path, number) ?? this.#refuse(text)), unit, target);
-    if (value === undefined) throw invalid(`--unit cannot convert ${describeGiven(text)} to ${target}`);
-    return value;
+    if (value !== undefined) return value;
+    if (this.#units.has(path)) throw invalid(`--unit cannot convert ${describeGiven(text)} to ${target}`);
+    const advice = `if that is the same unit, give ${pairToFlag('unit', path, unit)}`;
+    throw invalid(
+      `${describeGiven(text)} cannot be converted to ${unitToText(target)}, the unit in the product; ${advice}`,
+    );
   }
 
   #describeAmbiguous(path: string, text: string): readonly string[] {
@@ -179,6 +205,10 @@ export function cellToText(cell: unknown): string {
   return typeof cell === 'string' ? cell : '';
 }
 
+function isNumeric(model: ValueModel | undefined): boolean {
+  return model?.type === 'number' || model?.type === 'integer';
+}
+
 function readTyped(text: string, type: string): HistoryValue {
   if (type === 'long') {
     if (/^-?\d{1,20}$/.test(text)) return BigInt(text);
@@ -222,15 +252,17 @@ function splitUnit(cell: string): readonly [number: string, unit: string | undef
 
 /** Converts between units. Returns `undefined` if they differ in more than their prefixes. */
 function convertUnit(value: number, from: string, to: string): number | undefined {
-  if (from === to) return value;
   const [source, target] = [splitPrefix(from), splitPrefix(to)];
+  if (source.base === target.base && source.power === target.power) return value;
   // Without rounding, 1.005 kW would be 1004.9999999999999 W.
   return source.base === target.base
     ? Number((value * 10 ** (source.power - target.power)).toPrecision(15))
     : undefined;
 }
 
-function splitPrefix(unit: string): { readonly base: string; readonly power: number } {
+function splitPrefix(written: string): { readonly base: string; readonly power: number } {
+  // One unit has several spellings, such as `Cel`, `°C` and `℃`.
+  const unit = unitToText(written).normalize('NFKC');
   const [, prefix = '', base = unit] = prefixedUnit.exec(unit) ?? [];
   return { base, power: powers[prefix] ?? 0 };
 }

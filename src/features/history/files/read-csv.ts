@@ -1,8 +1,9 @@
 import { Parser } from 'csv-parse';
 import { checkCells, createTableDecoder, isFillerRow } from '../../../config/table-text.js';
 import { readField } from '../../../base/errors.js';
-import { findColumns, invalid, isInfluxHeader } from './file-columns.js';
+import { findColumns, invalid } from './file-columns.js';
 import { countLineEnds, findHeader, type Header, headLines, toSettings } from './find-header.js';
+import { type CsvRow, findInfluxVersion, InfluxTables } from './influx-tables.js';
 import { openTable, type Pass, type TableItem } from './open-table.js';
 import type { FileOptions } from './file-options.js';
 import type { ReadingsFile } from './row-reader.js';
@@ -24,10 +25,8 @@ export interface CsvSource {
   readonly numericCells?: ReadonlySet<string>;
 }
 
-interface CsvRow {
-  readonly line: number;
-  readonly cells: readonly string[];
-}
+/** How to read a file: the rows begin after `length` characters, which are `lines` lines. */
+type RowStart = Pick<Header, 'delimiter' | 'length' | 'lines'>;
 
 const headLengthMax = 1_000_000;
 /** Maximum length of a row, so that an unclosed quote does not pull the whole file into memory. */
@@ -38,7 +37,7 @@ const rowLengthMax = 4_000_000;
  * unreadable.
  */
 export async function readCsv(source: CsvSource, options: FileOptions): Promise<ReadingsFile> {
-  const { numericCells, surveyLength = Infinity } = source;
+  const { numericCells } = source;
   let [head, lines] = ['', 0];
   for await (const text of decodeText(source.read('survey'))) {
     [head, lines] = [head + text, lines + countLineEnds(text)];
@@ -51,12 +50,42 @@ export async function readCsv(source: CsvSource, options: FileOptions): Promise<
     );
   }
   checkCells(header.titles);
-  const columns = findColumns(header, options, unprotectText);
-  const read = (pass: Pass): AsyncIterable<readonly TableItem[]> =>
-    readRows(decodeText(source.read(pass)), header, pass === 'last' ? Infinity : surveyLength);
   const delimiter = numericCells === undefined ? header.delimiter : undefined;
-  const file = await openTable({ columns, format: 'csv', delimiter, numericCellValues: numericCells, read }, options);
-  return header.lines > 1 ? { ...file, notes: [`the rows begin below line ${header.lines}`, ...file.notes] } : file;
+  const influx = await surveyInflux(source, header, delimiter);
+  const toItem = ({ line, cells: written }: CsvRow): TableItem | undefined => {
+    const cells = written.map(toCell);
+    return isFillerRow(cells, header.titles) ? undefined : { line, cells };
+  };
+  const read = (pass: Pass): AsyncIterable<readonly TableItem[]> =>
+    influx === undefined
+      ? readRows(source, pass, header, toItem)
+      : readRows(source, pass, toFileStart(header), influx.startReading());
+  const columns = findColumns(influx?.head ?? header, options, unprotectText);
+  const table = { columns, format: 'csv', delimiter, numericCellValues: numericCells, read } as const;
+  const file = await openTable(table, influx?.isOriginal === true ? { ...options, decimalPoint: true } : options);
+  const start = header.lines > 1 ? [`the rows begin below line ${header.lines}`] : [];
+  return { ...file, notes: [...start, ...file.notes, ...(influx?.describe() ?? [])] };
+}
+
+/** Collects the columns of all tables, if the file is an export of InfluxDB. A workbook has no `delimiter`. */
+async function surveyInflux(
+  source: CsvSource,
+  header: Header,
+  delimiter: string | undefined,
+): Promise<InfluxTables | undefined> {
+  const version = findInfluxVersion(header.titles);
+  if (version === undefined) return undefined;
+  const tables = new InfluxTables(version, delimiter === ',');
+  for await (const errors of readRows(source, 'survey', toFileStart(header), tables.startSurvey())) {
+    // The survey yields no rows, only the error that ends a file. The last pass reports it.
+    if (errors.length > 0) break;
+  }
+  return tables.isRecognized ? tables : undefined;
+}
+
+/** InfluxDB writes annotations above each header, so its files are read from the first line. */
+function toFileStart({ delimiter }: Header): RowStart {
+  return { delimiter, length: 0, lines: 0 };
 }
 
 async function* decodeText(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string, undefined> {
@@ -66,29 +95,26 @@ async function* decodeText(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<st
 }
 
 async function* readRows(
-  chunks: AsyncIterable<string>,
-  header: Header,
-  lengthMax: number,
+  source: CsvSource,
+  pass: Pass,
+  start: RowStart,
+  toItem: (row: CsvRow) => TableItem | undefined,
 ): AsyncGenerator<readonly TableItem[]> {
-  const { delimiter, titles } = header;
+  const lengthMax = pass === 'last' ? Infinity : (source.surveyLength ?? Infinity);
   const rows: TableItem[] = [];
-  let [line, length] = [header.lines + 1, 0];
-  const toItem = isInfluxHeader(titles)
-    ? createInfluxFilter(titles)
-    : (row: CsvRow) => (isFillerRow(row.cells, titles) ? undefined : row);
+  let [line, length] = [start.lines + 1, 0];
   const onRecord = (record: readonly string[]): undefined => {
-    const item = toItem({ line, cells: record.map(toCell) });
+    const item = toItem({ line, cells: record });
     if (item !== undefined) rows.push(item);
     line += 1 + countLineEnds(record.join(','));
   };
-  const parser = new Parser({ ...toSettings(delimiter), max_record_size: rowLengthMax, on_record: onRecord });
+  const parser = new Parser({ ...toSettings(start.delimiter), max_record_size: rowLengthMax, on_record: onRecord });
   const parserFinished = new Promise<unknown>(
     (resolve) => void parser.on('error', resolve).on('end', resolve).resume(),
   );
   const write = (text: string): Promise<unknown> => new Promise((resolve) => void parser.write(text, resolve));
-  for await (const text of chunks) {
-    // Skip everything up to the end of the header.
-    await write(text.slice(Math.max(0, header.length - length)));
+  for await (const text of decodeText(source.read(pass))) {
+    await write(text.slice(Math.max(0, start.length - length)));
     length += text.length;
     if (!parser.writable) break;
     yield rows.splice(0);
@@ -97,25 +123,6 @@ async function* readRows(
   parser.end();
   const isBroken = readField(await parserFinished, 'code') !== undefined;
   yield isBroken ? [...rows, { line, fault: 'a quote is not closed, so the rest of the file was not read' }] : rows;
-}
-
-/**
- * Creates a filter for the annotations and headers that InfluxDB repeats wherever the value type or the set of tags
- * changes. Rows under a different header become errors.
- */
-function createInfluxFilter(titles: readonly string[]): (row: CsvRow) => TableItem | undefined {
-  let matchesFirstHeader = true;
-  return (row) => {
-    const { line, cells } = row;
-    if (isInfluxHeader(cells)) {
-      matchesFirstHeader = cells.join() === titles.join();
-      return undefined;
-    }
-    if (isFillerRow(cells, titles) || /^#(?:group|datatype|default)$/.test(cells[0] ?? '')) return undefined;
-    return matchesFirstHeader
-      ? row
-      : { line, fault: 'this table has other columns than the first one: put it in its own file' };
-  };
 }
 
 /**

@@ -2,13 +2,18 @@ import type { NumberHints } from '../../../config/table-numbers.js';
 import { checkCells, isTotalCaption } from '../../../config/table-text.js';
 import { errorText, withoutCode } from '../../../base/errors.js';
 import { describeGiven } from '../../../base/option-checks.js';
+import { parseJson } from '../../../base/parse-json.js';
+import { checkDeclaredValue, type DeclaredProperty } from '../../devices/api/declared-property.js';
 import { toName } from '../../devices/api/device-names.js';
 import type { HistoryPoint, HistoryValue } from '../api.js';
 import { flattenReadings } from '../intake/flatten-readings.js';
+import { isValue } from '../intake/reading-limits.js';
+import { DeclaredNames } from './declared-names.js';
 import { type FileColumn, invalid, type Role, valueRoles } from './file-columns.js';
 import type { FileOptions } from './file-options.js';
 import { cellToText, ValueReader } from './read-cells.js';
 import type { RepeatedHour } from './repeated-hours.js';
+import { SourceSeries } from './source-series.js';
 import { unprotectText } from './spreadsheet-text.js';
 import { type RowTime, TimeReader } from './time-reader.js';
 
@@ -22,6 +27,8 @@ export interface TableLayout extends NumberHints {
 export interface TableRow {
   readonly line: number;
   readonly cells: readonly unknown[];
+  /** The cells that the file marks as strings, although it is CSV. They are never taken for numbers or missing values. */
+  readonly stringColumns?: ReadonlySet<number>;
 }
 
 /** A parsed row, an error, or a skipped row. `line` is where the row begins. A row without any value has no point. */
@@ -40,21 +47,40 @@ export interface ReadingsFile {
   readonly notes: readonly string[];
 }
 
-/** A cell with a value. `type` is the type that the row declares, or empty if it must be inferred. */
-type ValueCell = readonly [path: string, cell: unknown, type: string];
+/** A cell with a value. */
+interface ValueCell {
+  /** The property as the file names it. */
+  readonly name: string;
+  readonly cell: unknown;
+  /** The type that the row declares, or empty if it must be inferred. */
+  readonly type: string;
+  /** False if a string in the cell is the value itself, and needs no parsing. */
+  readonly isParsed: boolean;
+  readonly declared: DeclaredProperty | undefined;
+}
+
+type Reading = readonly [path: string, value: HistoryValue];
 
 /**
  * Converts the rows of one file to points for `scalebus readings import`. A point has the values of one device at one
  * time. First pass every row to `learn`, which detects the formats of times and numbers, and only then call `read`.
+ *
+ * A value is stored as it would be if the device had reported it, so its product decides on its path, type and unit.
+ * The exception is a value whose type is given by the row or by an apostrophe, as in our own exports. It keeps that
+ * type and is not validated, so that an export can be restored after the product has changed.
  */
 export class RowReader {
   readonly times: TimeReader;
-  readonly values: ValueReader;
+  readonly #values: ValueReader;
+  readonly #names: DeclaredNames;
+  readonly #series: SourceSeries;
   readonly #columns: readonly FileColumn[];
   readonly #options: FileOptions;
   readonly #isCsv: boolean;
   /** Column index of each role. */
   readonly #indexes: ReadonlyMap<Role, number>;
+  /** The indexes of the columns with the role `prefix`. */
+  readonly #prefixIndexes: readonly number[];
   /** The first data line, below the header and any rows of units. */
   #dataLine = Infinity;
 
@@ -62,7 +88,9 @@ export class RowReader {
   constructor({ columns, format, delimiter, numericCellValues: exact }: TableLayout, options: FileOptions) {
     const decimalPoint = options.decimalPoint === true ? '.' : undefined;
     this.times = new TimeReader(columns, options);
-    this.values = new ValueReader(
+    this.#names = new DeclaredNames(options.products ?? []);
+    this.#series = new SourceSeries(columns);
+    this.#values = new ValueReader(
       { delimiter, numericCellValues: exact, decimalSeparator: options.decimalComma === true ? ',' : decimalPoint },
       options.unit,
     );
@@ -70,25 +98,36 @@ export class RowReader {
     this.#options = options;
     this.#isCsv = format === 'csv';
     this.#indexes = new Map(columns.map(({ role }, at) => [role, at]));
+    this.#prefixIndexes = columns.flatMap(({ role }, at) => (role === 'prefix' ? at : []));
     if (!this.#indexes.has('device') && options.device === undefined) {
       throw invalid('no column has the name device: give --device, or --rename TITLE=device');
     }
   }
 
+  /** Throws `invalid-value` if the file would mix two series. */
   learn(row: TableRow): void {
     if (this.#findSkipped(row) !== undefined) return;
     this.#dataLine = Math.min(this.#dataLine, row.line);
     this.times.learn(row.cells);
-    for (const [path, cell, type] of this.#listValues(row.cells)) {
-      if (typeof cell === 'string' && (this.#isCsv || type !== '')) this.values.learn(path, cell, type);
+    const values = this.#listValues(row);
+    for (const { name, cell, type, isParsed, declared } of values) {
+      if (typeof cell === 'string' && isParsed) this.#values.learn(name, cell, type, declared?.model);
     }
+    this.#checkSeries(row, values);
+  }
+
+  /** Yields notes on how names and values are interpreted. */
+  *describe(): Generator<string> {
+    yield* this.#values.describe();
+    yield* this.#names.describe();
   }
 
   /** Returns the time of a row, and a key for its device and property. Returns `undefined` if the time is invalid. */
   locate(cells: readonly unknown[]): (RowTime & { readonly series: string }) | undefined {
     const names = (['product', 'device', 'property'] as const).map((role) => this.#readName(cells, role));
+    const keys = [...this.#readPrefixes(cells), ...this.#series.readKeys(cells)];
     try {
-      return { series: names.join('\n'), ...this.times.read(cells) };
+      return { series: [...names, ...keys].join('\n'), ...this.times.read(cells) };
     } catch {
       // `read` reports the same error with its line.
       return undefined;
@@ -106,11 +145,7 @@ export class RowReader {
       if (untitledIndex >= 0) {
         throw invalid(`cell ${untitledIndex + 1} has no column; put text with a delimiter in quotes`);
       }
-      const [device, timeMs, readings] = [
-        this.#readDevice(cells),
-        this.#readTime(cells, hour),
-        this.#readValues(cells),
-      ];
+      const [device, timeMs, readings] = [this.#readDevice(cells), this.#readTime(cells, hour), this.#readValues(row)];
       if (readings.length === 0) return { line, point: undefined };
       return { line, point: { device, timeMs, properties: Object.fromEntries(readings) } };
     } catch (error) {
@@ -163,44 +198,109 @@ export class RowReader {
     throw invalid(`${describeGiven(id)} has no product: write it as product/id, or give --product`);
   }
 
-  #listValues(cells: readonly unknown[]): readonly ValueCell[] {
-    const path = this.#readName(cells, 'property') ?? '';
-    const type = this.#readName(cells, 'type')?.toLowerCase() ?? '';
+  /** Returns the product of a row's device, without validating it. */
+  #findProduct(cells: readonly unknown[]): string | undefined {
+    const id = this.#readName(cells, 'device') ?? this.#options.device ?? '';
+    return (
+      this.#readName(cells, 'product') ?? (id.includes('/') ? id.slice(0, id.indexOf('/')) : this.#options.product)
+    );
+  }
+
+  #readPrefixes(cells: readonly unknown[]): readonly string[] {
+    return this.#prefixIndexes.map((at) => unprotectText(cellToText(cells[at]))).filter((text) => text !== '');
+  }
+
+  /** Lists the cells of a row that may have a value. */
+  #listValues({ cells, stringColumns }: TableRow): readonly ValueCell[] {
+    const property = this.#readName(cells, 'property') ?? '';
+    const rowType = this.#readName(cells, 'type')?.toLowerCase() ?? '';
+    const [product, prefixes] = [this.#findProduct(cells), this.#readPrefixes(cells)];
     const values: ValueCell[] = [];
     for (const [at, { role, title }] of this.#columns.entries()) {
-      if (role === 'reading') values.push([title, cells[at], '']);
-      else if (valueRoles.some((one) => one === role)) {
-        values.push([path, cells[at], role === 'value' ? type : role.replace('unsigned', '')]);
-      }
+      const cell = cells[at];
+      const type = findType(role, rowType);
+      if (type === undefined || this.#isEmpty(cell)) continue;
+      const name = withPrefixes(prefixes, role === 'reading' ? title : property);
+      const isString = stringColumns?.has(at) === true && !this.#values.hasUnitFlag(name);
+      const isParsed = this.#isCsv ? !isString : type !== '' && type !== 'text';
+      values.push({ name, cell, type, isParsed, declared: this.#names.find(product, name) });
     }
     return values;
   }
 
-  #readValues(cells: readonly unknown[]): readonly (readonly [string, HistoryValue])[] {
-    const path = this.#readName(cells, 'property');
-    if (path === undefined && this.#indexes.has('property')) throw invalid('the property is empty');
-    const readings = this.#listValues(cells).flatMap((value) => this.#readCell(...value));
-    if (readings.filter(([readingPath]) => readingPath === path).length > 1) {
-      throw invalid('the row has more than one value');
-    }
-    return readings;
+  #isEmpty(cell: unknown): boolean {
+    return cell === undefined || cell === null || Number.isNaN(cell) || (cell === '' && this.#isCsv);
   }
 
-  #readCell(path: string, cell: unknown, type: string): readonly (readonly [string, HistoryValue])[] {
-    if (cell === undefined || cell === null || Number.isNaN(cell)) return [];
-    if (typeof cell === 'number' || typeof cell === 'bigint' || typeof cell === 'boolean') return [[path, cell]];
-    if (typeof cell !== 'string') {
-      // A nested Parquet value becomes one reading for each leaf. `cell` is a temporary root, which `path` replaces.
-      const { properties, dropReason: why } = flattenReadings({ cell });
-      if (why !== undefined) throw invalid(`${path}: ${why}`);
-      return Object.entries(properties).map(([nestedPath, value]) => [path + nestedPath.slice('cell'.length), value]);
-    }
-    if (!this.#isCsv && (type === '' || type === 'text')) return [[path, cell]];
+  #checkSeries({ cells }: TableRow, values: readonly ValueCell[]): void {
+    if (!this.#series.hasKeys) return;
+    const [product, id] = [this.#findProduct(cells), this.#readName(cells, 'device') ?? this.#options.device];
+    // A row without a device is reported when it is read.
+    if (id === undefined) return;
+    const device = product === undefined || id.startsWith(`${product}/`) ? id : `${product}/${id}`;
+    for (const { name, declared } of values) this.#series.check(device, declared?.path ?? name, cells);
+  }
+
+  #readValues(row: TableRow): readonly Reading[] {
+    const isLong = this.#indexes.has('property');
+    if (isLong && this.#readName(row.cells, 'property') === undefined) throw invalid('the property is empty');
+    const values = this.#listValues(row);
+    // The survey of a pipe may not have come this far.
+    this.#checkSeries(row, values);
+    const readings = values.map((value) => this.#readCell(value)).filter(({ length }) => length > 0);
+    if (isLong && readings.length > 1) throw invalid('the row has more than one value');
+    return readings.flat();
+  }
+
+  #readCell({ name, cell, type, isParsed, declared }: ValueCell): readonly Reading[] {
+    const path = declared?.path ?? name;
+    const value = typeof cell === 'string' && isParsed ? this.#parse(name, cell, type, declared) : cell;
+    if (value === undefined) return [];
+    const hasOwnType = type !== '' || (typeof cell === 'string' && isParsed && cell.startsWith("'"));
+    if (isValue(value) && (hasOwnType || (declared === undefined && isParsed))) return [[path, value]];
+    return toReadings(name, value, declared);
+  }
+
+  #parse(name: string, cell: string, type: string, declared: DeclaredProperty | undefined): HistoryValue | undefined {
     try {
-      const value = this.values.read(path, cell, type);
-      return value === undefined ? [] : [[path, value]];
+      return this.#values.read(name, cell, type, declared?.model);
     } catch (error) {
-      throw invalid(`${path}: ${withoutCode(errorText(error))}`);
+      throw invalid(`${name}: ${withoutCode(errorText(error))}`);
     }
+  }
+}
+
+/** Returns the type that a column gives its cells, which may be empty, or `undefined` if it holds no values. */
+function findType(role: Role, rowType: string): string | undefined {
+  if (role === 'reading') return '';
+  if (role === 'value') return rowType;
+  return valueRoles.some((one) => one === role) ? role.replace('unsigned', '') : undefined;
+}
+
+/** Converts a value as a report would be: first by its product, and then to one reading for each leaf. */
+function toReadings(name: string, value: unknown, declared: DeclaredProperty | undefined): readonly Reading[] {
+  const checked = declared && checkDeclaredValue(declared, parseIfNested(value, declared));
+  if (checked?.isRefused === true) throw invalid(`${checked.why}, and the product refuses invalid values`);
+  // `cell` is a temporary root, which the path of the property replaces.
+  const { properties, dropReason: why } = flattenReadings({ cell: checked === undefined ? value : checked.value });
+  if (why !== undefined) throw invalid(`${name}: ${why.replace(/^"cell"/, 'the value')}`);
+  const path = declared?.path ?? name;
+  return Object.entries(properties).map(([nestedPath, leaf]) => [path + nestedPath.slice('cell'.length), leaf]);
+}
+
+/** Joins the parts of a property's name. `value` only stands in for a name, as in many databases, so it is omitted. */
+function withPrefixes(prefixes: readonly string[], name: string): string {
+  if (prefixes.length === 0) return name;
+  return (name === 'value' ? prefixes : [...prefixes, name]).join('.');
+}
+
+/** Parses the JSON in which a flat file holds a declared list or object. */
+function parseIfNested(value: unknown, { model }: DeclaredProperty): unknown {
+  if (typeof value !== 'string' || (model.type !== 'list' && model.type !== 'object')) return value;
+  try {
+    return parseJson(value);
+  } catch {
+    // The string stays, and the product treats it as it treats any invalid value.
+    return value;
   }
 }

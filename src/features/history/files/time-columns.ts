@@ -10,6 +10,8 @@ import { ClusterError } from '../../../base/errors.js';
 export interface TableHead {
   readonly titles: readonly string[];
   readonly sample: readonly (readonly string[])[];
+  /** The indexes of the columns that identify a series, if the file says so: in InfluxDB, measurement, tags and field. */
+  readonly keyColumns?: ReadonlySet<number>;
 }
 
 /** The indexes of the columns that hold the time of a row. */

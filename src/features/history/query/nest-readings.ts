@@ -1,4 +1,5 @@
 import { parseExactJson } from '../../../base/parse-json.js';
+import { pathToKeys } from '../../../base/value-paths.js';
 import type { HistoryValue } from '../api.js';
 
 type Tree = Map<string, Tree | HistoryValue>;
@@ -11,7 +12,7 @@ export function nestReadings(readings: Readonly<Record<string, HistoryValue>>): 
   const root: Tree = new Map();
   // Sorting puts each path before the paths below it.
   for (const [path, value] of Object.entries(readings).toSorted(([one], [other]) => (one < other ? -1 : 1))) {
-    const keys = splitPath(path);
+    const keys = pathToKeys(path);
     let tree = root;
     while (keys.length > 1) {
       const key = keys[0] ?? '';
@@ -26,17 +27,6 @@ export function nestReadings(readings: Readonly<Record<string, HistoryValue>>): 
     tree.set(keys.join('.'), value);
   }
   return toFields(root);
-}
-
-/** Splits a path at its dots. A backslash escapes the next character. */
-function splitPath(path: string): string[] {
-  if (!path.includes('\\')) return path.split('.');
-  const keys = [''];
-  for (const [part, escaped] of path.matchAll(/\\(.)|./gs)) {
-    if (part === '.') keys.push('');
-    else keys.push(`${keys.pop()}${escaped ?? part}`);
-  }
-  return keys;
 }
 
 function toFields(tree: Tree): Readonly<Record<string, unknown>> {

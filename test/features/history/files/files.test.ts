@@ -534,9 +534,9 @@ describe('an export of another system', () => {
       point({ b: 'eco' }),
     ]);
     assert.deepEqual(await fromCsv(`,result,table,_start,_time,t\n${row},2`, local), [point({ t: 2 })]);
-    await assert.rejects(openCsv(`${text}${row},3,t,b`, local), /would overwrite.*type/);
+    await assert.rejects(openCsv(`${text}${row},3,t,b`, local), /would mix two series.*--prefix-column type/);
     const other = `${text}${head.replace('_field,type', 'type,_field')}${row},3,a,u`;
-    assert.match(String((await fromCsv(other, local))[2]), /^10: this table has other columns/);
+    assert.deepEqual((await fromCsv(other, local))[2], point({ u: 3 }));
   });
 
   it('names the flag that resolves an ambiguity, before it yields a row', async () => {
