@@ -55,6 +55,61 @@ export function findConditionValues(
   return [...byPath.values()];
 }
 
+/** A field or a calculation that a condition compares by size. */
+export interface ComparedValue {
+  readonly node: ASTNode;
+  /** True if the condition has both a lower and an upper limit for it, as in `t < 2 || t > 8`. */
+  readonly hasBothLimits: boolean;
+}
+
+/** Lists what a condition compares by size. The keys are the `path` of a `ConditionValue`, joined with commas. */
+export function listComparedValues(ast: ASTNode): ReadonlyMap<string, ComparedValue> {
+  const found = new Map<string, ComparedValue & { readonly isAbove: boolean }>();
+  const visit = ({ op, args }: ASTNode, expected: boolean): void => {
+    if (op === '!_') visit(args, !expected);
+    if (op === '&&' || op === '||') for (const side of args) visit(side, expected);
+    if (op !== '<' && op !== '<=' && op !== '>' && op !== '>=') return;
+    for (const [at, node] of args.entries()) {
+      const [key, isAbove] = [toValuePath(node).join(), (op.startsWith('>') === (at === 0)) === expected];
+      const earlier = found.get(key);
+      const hasBothLimits = earlier !== undefined && (earlier.hasBothLimits || earlier.isAbove !== isAbove);
+      found.set(key, { node, isAbove, hasBothLimits });
+    }
+  };
+  visit(ast, true);
+  return found;
+}
+
+/**
+ * Reads the `path` of a `ConditionValue` from another message. Returns `undefined` if the value is missing or too large
+ * to show.
+ */
+export function readConditionValue(
+  path: readonly string[],
+  compared: ReadonlyMap<string, ComparedValue>,
+  message: RuleMessage,
+): unknown {
+  const calculation = path.length === 1 ? compared.get(path[0] ?? '')?.node : undefined;
+  const value = calculation === undefined ? readPath(path, message) : evaluate(calculation, message);
+  return isShown(value) ? value : undefined;
+}
+
+/** Lists the paths of all fields that an expression reads. */
+export function listFieldPaths(node: unknown): readonly (readonly string[])[] {
+  if (Array.isArray(node)) return node.flatMap((part) => listFieldPaths(part));
+  if (!isNode(node)) return [];
+  const path = findFieldPath(node);
+  return path === undefined ? listFieldPaths(node.args) : [path];
+}
+
+function toValuePath(node: ASTNode): readonly string[] {
+  return findFieldPath(node) ?? [serialize(node)];
+}
+
+function isShown(value: unknown): boolean {
+  return isShort(value) || (isShortList(value) && value.every((one) => typeof one === 'number'));
+}
+
 /** Returns the path of the field that an expression reads, if it does nothing else. */
 export function findFieldPath(node: ASTNode | undefined): readonly string[] | undefined {
   if (node === undefined) return undefined;
@@ -102,18 +157,15 @@ function findBounded(side: ASTNode, operator: Operator, other: ASTNode, scope: S
   const [value, limit] = [evaluate(side, scope.message), evaluate(other, scope.message)];
   if (typeof value !== 'number' || typeof limit !== 'number' || !Number.isFinite(limit)) return undefined;
   if (listFields(side, scope).length === 0) return undefined;
-  return { path: findFieldPath(side) ?? [serialize(side)], value, bound: { operator, limit } };
+  return { path: toValuePath(side), value, bound: { operator, limit } };
 }
 
 /** Lists the fields under `roots` that a subexpression reads, if their values are small enough to show. */
-function listFields(node: unknown, scope: Scope): readonly ConditionValue[] {
-  if (Array.isArray(node)) return node.flatMap((part) => listFields(part, scope));
-  if (!isNode(node)) return [];
-  const path = findFieldPath(node);
-  if (path === undefined) return listFields(node.args, scope);
-  const value = scope.roots.includes(path[0] ?? '') ? readPath(path, scope.message) : undefined;
-  const isShown = isShort(value) || (isShortList(value) && value.every((one) => typeof one === 'number'));
-  return isShown ? [{ path, value }] : [];
+function listFields(node: ASTNode, scope: Scope): readonly ConditionValue[] {
+  return listFieldPaths(node).flatMap((path) => {
+    const value = scope.roots.includes(path[0] ?? '') ? readPath(path, scope.message) : undefined;
+    return isShown(value) ? { path, value } : [];
+  });
 }
 
 /** Reads a field from the message. `facts` has the attributes of the device, such as its labels and settings. */

@@ -7,21 +7,24 @@ import { outputsOf } from './dry-run-fixture.js';
 const room: ThingModel = {
   properties: {
     co2: { type: 'number', title: 'CO2', unit: '[ppm]' },
+    t: { type: 'number', unit: 'Cel' },
+    door: { type: 'boolean', title: 'Door is open' },
     ENERGY: { type: 'object', fields: { Power: { type: 'number', unit: 'W' } } },
     ...Object.fromEntries(['a', 'b', 'on', 'mode', 'cells'].map((name) => [name, { type: 'any' }] as const)),
   },
 };
 
-/** The changes of the alarms of a rule, in which `$` stands for the properties. The reports are a second apart. */
+/** The changes of the alarms of a rule, in which `$` stands for the properties. */
 async function changesOf(
   rule: string,
   reports: readonly object[],
   devices: readonly string[] = [],
+  apartMs = 1000,
 ): Promise<readonly Alarm[]> {
   const events = reports.map((properties, at) => {
     const device = devices[at] ?? 'r1';
     const topic = `/device/room/${device}/message/property/report`;
-    return { topic, value: { product: 'room', device, properties }, atMs: at * 1000 };
+    return { topic, value: { product: 'room', device, properties }, atMs: at * apartMs };
   });
   const text = `name: r\nfrom: /device/room/{device}/message/property/report\n${rule.replaceAll('$', 'value.properties')}`;
   const lines = await outputsOf(text, events, { language: { findModel: () => room } });
@@ -66,6 +69,10 @@ describe('the reason of an alarm', () => {
       'mean is 1,532 ppm, above 1,000',
     ],
     ['window: 1m\nalarm: { raise: count > 1 }', 'count is 2, above 1'],
+    ['where: previous == null || $.co2 != previous.properties.co2\nalarm: { silent: 5s }', 'no change of CO2 for 5 s'],
+    ['where: has($.co2)\nalarm: { silent: 6s }', 'no report of CO2 for 6 s'],
+    ['where: $.co2 > 0\nalarm: { silent: 7s }', 'no matching report of CO2 for 7 s'],
+    ['where: value.device != "test"\nalarm: { silent: 8s }', 'silent for 8 s'],
   ]) {
     it(`is ${reason}`, async () => {
       assert.equal((await changesOf(`each: device\n${rule}`, [{ co2: 1200 }, report]))[0]?.reason, reason);
@@ -90,10 +97,80 @@ describe('the reason of an alarm', () => {
       [
         'CO2 is 1,100 ppm, above 1,000',
         'CO2 was 1,100 ppm, above 1,000, now 2,500 ppm',
-        'CO2 was 1,100 ppm, above 1,000, now 600 ppm',
+        'CO2 was 1,100 ppm, above 1,000, peak 2,500 ppm, now 600 ppm',
       ],
     );
-    assert.deepEqual(changes[2]?.readings, [{ name: 'CO2', property: 'co2', value: 1100, unit: 'ppm', limit: 1000 }]);
+    assert.deepEqual(changes[2]?.readings, [
+      { name: 'CO2', property: 'co2', value: 1100, unit: 'ppm', limit: 1000, current: 600, peak: 2500 },
+    ]);
+  });
+
+  for (const [alarm, values, texts] of [
+    [
+      'raise: $.t < 2 || $.t > 8',
+      [1.5, 25, 12, 5],
+      ['t was 1.5 °C, below 2, now 12 °C', 't was 1.5 °C, below 2, peak 25 °C, now 5 °C'],
+    ],
+    [
+      'raise: $.t < 2, clear: $.t > 4',
+      [1.5, -3, 3, 30],
+      ['t was 1.5 °C, below 2, now 3 °C', 't was 1.5 °C, below 2, lowest -3 °C, now 30 °C'],
+    ],
+    [
+      'raise: $.t > 8 && $.t < 100',
+      [9, 10, 9, 999],
+      ['t is 9 °C, above 8', 't was 9 °C, above 8, peak 10 °C, now 999 °C'],
+    ],
+    [
+      'raise: double($.t) > 8',
+      ['9', '11', null, '1'],
+      ['t was 9 °C, above 8, now 11 °C', 't was 9 °C, above 8, peak 11 °C, now 1 °C'],
+    ],
+    [
+      'raise: $.t * 2.0 > 8',
+      [5, 7, 6, 1],
+      [/, now t \* 2\S* 12, t 6 °C$/, /, peak t \* 2\S* 14, now t \* 2\S* 2, t 1 °C$/],
+    ],
+  ] as const) {
+    it(`has the current value in a reminder, and the peak at the end: ${alarm}`, async () => {
+      const changes = await changesOf(
+        `each: device\nalarm: { ${alarm}, repeat: 150s }`,
+        values.map((t) => ({ t })),
+        [],
+        60_000,
+      );
+      assert.deepEqual(
+        changes.map(({ change }) => change),
+        ['raised', 'repeated', 'cleared'],
+      );
+      for (const [at, expected] of texts.entries()) {
+        const text = findReasonText(changes[at + 1] ?? assert.fail()) ?? '';
+        if (typeof expected === 'string') assert.equal(text, expected);
+        else assert.match(text, expected);
+      }
+    });
+  }
+
+  it('follows the aggregate of a window', async () => {
+    const rule = 'each: device\nwindow: 1s\naggregate: { top: { max: $.t } }\nalarm: { raise: top > 8 }';
+    const changes = await changesOf(rule, [{ t: 9 }, { t: 20 }, { t: 5 }]);
+    assert.equal(findReasonText(changes[1] ?? assert.fail()), 'top was 9 °C, above 8, peak 20 °C, now 5 °C');
+  });
+
+  it('does not take the current value from another device that shares the key', async () => {
+    const rule = 'alarm: { raise: $.t > 8, repeat: 90s }';
+    const [, reminder] = await changesOf(rule, [{ t: 9 }, { t: 20 }, { t: 1 }], ['r1', 'r2', 'r1'], 60_000);
+    assert.equal(findReasonText(reminder ?? assert.fail()), 't is 9 °C, above 8');
+  });
+
+  it('leaves a title alone that is a sentence, and a number that may be a code', async () => {
+    const [, door] = await changesOf('alarm: { raise: $.door }', [{ door: true }, { door: false }]);
+    assert.equal(findReasonText(door ?? assert.fail()), '"Door is open" was true, now false');
+    assert.equal(
+      findReasonText({ reason: 'Door is open is true', value: null, active: false }),
+      'Door is open was true',
+    );
+    assert.equal((await changesOf('alarm: { raise: $.a > 0 }', [{ a: 40_012 }]))[0]?.reason, 'a is 40012, above 0');
   });
 
   it('is not carried over to another device that shares the key', async () => {
@@ -108,7 +185,7 @@ describe('the reason of an alarm', () => {
 
   for (const [raise, texts] of [
     ['value.state == "offline"', ['offline (left)', 'offline (left), now online']],
-    ['value.wanted.state == "refused"', ['wanted.state is "refused"', 'wanted.state was "refused"']],
+    ['value.wanted.state == "refused"', ['wanted.state is "refused"', 'wanted.state was "refused", now "pending"']],
     [
       'value.state == "offline" && value.wanted.state == "refused"',
       ['offline (left) and wanted.state is "refused"', 'offline (left) and wanted.state was "refused", now online'],

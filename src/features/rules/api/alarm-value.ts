@@ -1,30 +1,43 @@
 /**
  * Formats the cause of an alarm for people. An alarm has a `reason`, the sentence that was built when it was raised,
- * such as `CO2 is 1,864 ppm, above 1,000`. `readings` are the values that this sentence names, and `value` comes from
- * the event of the alarm's last change, so it can be newer.
+ * such as `CO2 is 1,864 ppm, above 1,000`. `readings` are the values that this sentence names, each with its current
+ * value and its peak. `value` comes from the event of the alarm's last change.
  */
 import { base64ToBytes } from '../../../base/base64.js';
 import { readField } from '../../../base/errors.js';
 import { toJson } from '../../../base/plain-json.js';
 import { bytesToText } from '../../../base/text.js';
+import { pathToKeys } from '../../../base/value-paths.js';
 import { valueAt } from '../../../expression/value-at.js';
-import type { Alarm } from './rule-state.js';
+import type { Alarm, AlarmReading } from './rule-state.js';
 
 /** The fields of an alarm that describe its cause. */
 export type AlarmCause = Pick<Alarm, 'reason' | 'readings' | 'value'> & Partial<Pick<Alarm, 'active'>>;
 
 /**
  * Returns the reason of an alarm for display. It is put in the past tense if the alarm has cleared or its value has
- * changed, and any newer value is appended.
+ * changed, and any newer value is appended. For a cleared alarm, the peak is too.
  */
 export function findReasonText(alarm: AlarmCause): string | undefined {
   const { reason, active = true } = alarm;
   if (reason === undefined) return undefined;
   const newerText = findNewerText(alarm, reason);
   if (active && newerText === undefined) return reason;
-  // The first alternative skips quoted strings, so that only the sentence's own "is" changes.
-  const past = reason.replaceAll(/("(?:\\.|[^"\\])*")| is /g, (_all, quoted?: string) => quoted ?? ' was ');
-  return newerText === undefined ? past : `${past}, now ${newerText}`;
+  // The first alternative skips quoted strings, and the second needs a value after it, so that only the sentence's own
+  // "is" changes.
+  const past = reason.replaceAll(
+    /("(?:\\.|[^"\\])*")| is (?=[-\d"[]|(?:true|false|null)\b)/g,
+    (_all, quoted?: string) => quoted ?? ' was ',
+  );
+  const peaks = active ? [] : listPeaks(alarm.readings ?? []);
+  return [past, ...peaks, ...(newerText === undefined ? [] : [`now ${newerText}`])].join(', ');
+}
+
+function listPeaks(readings: readonly AlarmReading[]): readonly string[] {
+  return readings.flatMap((reading) => {
+    const { peak, limit = -Infinity } = reading;
+    return peak === undefined ? [] : `${peak < limit ? 'lowest' : 'peak'} ${describeValue(peak, reading, readings)}`;
+  });
 }
 
 /** Describes how the current value differs from what the reason says, or returns `undefined` if it does not. */
@@ -32,15 +45,31 @@ function findNewerText({ value, readings = [] }: AlarmCause, reason: string): st
   // The value is either a connection state of a device or a report. A state is compared with the reason's text, unless
   // the reason begins with a reading. A report is compared with the readings that the reason names.
   const state = findStateText(value);
-  const reasonIsAboutState = readings[0] === undefined || !reason.startsWith(`${readings[0].name} is `);
+  const reasonIsAboutState = readings[0] === undefined || !reason.startsWith(`${nameToText(readings[0].name)} is `);
   if (state !== undefined && reasonIsAboutState) return reason.startsWith(state) ? undefined : state;
-  const changed = readings.flatMap(({ name, property, unit, value: before }) => {
-    // A stored path escapes special characters with a backslash.
-    const currentValue = property && valueAt(readField(value, 'properties'), property.replaceAll(/\\(.)/g, '$1'));
-    if (currentValue === before || (typeof currentValue !== 'number' && typeof currentValue !== 'boolean')) return [];
-    return (readings.length > 1 ? `${name} ` : '') + readingToText(currentValue, unit);
+  const changed = readings.flatMap((reading) => {
+    const current = reading.current ?? findReportedValue(value, reading);
+    return current === undefined || toJson(current) === toJson(reading.value)
+      ? []
+      : describeValue(current, reading, readings);
   });
   return changed.length === 0 ? undefined : changed.join(', ');
+}
+
+/** A node of an earlier release sets no `current`. The report of the alarm's last change is then the newest known. */
+function findReportedValue(report: unknown, { property }: AlarmReading): unknown {
+  const value = property && valueAt(readField(report, 'properties'), pathToKeys(property).join('.'));
+  return typeof value === 'number' || typeof value === 'boolean' ? value : undefined;
+}
+
+/** Formats a later value of a reading, with its name if the reason has several. */
+function describeValue(value: unknown, { name, unit }: AlarmReading, all: readonly AlarmReading[]): string {
+  return (all.length > 1 ? `${nameToText(name)} ` : '') + readingToText(value, unit);
+}
+
+/** Formats the name of a reading. A title that is a sentence itself, such as `Door is open`, is put in quotes. */
+export function nameToText(name: string): string {
+  return / (?:is|are) /.test(name) ? toJson(name) : name;
 }
 
 /**
@@ -57,9 +86,13 @@ export function addsToReason({ reason, readings = [], value }: AlarmCause): bool
 /** Formats a value for display, such as `1,864 ppm`. The result does not depend on the node's locale. */
 export function readingToText(value: unknown, unit?: string): string {
   if (typeof value !== 'number') return toJson(value);
-  const rounded = Math.abs(value) < 1e6 ? Number(value.toPrecision(7)) : Math.round(value);
-  const text = String(rounded).replace(/\d+/, (whole) => whole.replaceAll(/\B(?=(?:\d{3})+$)/g, ','));
-  return unit === undefined ? text : `${text} ${unit}`;
+  return unit === undefined ? numberToText(value, false) : `${numberToText(value, true)} ${unit}`;
+}
+
+/** Formats a number. Only one with a unit gets thousands separators, because any other may be a code, such as 40012. */
+export function numberToText(value: number, hasUnit: boolean): string {
+  const text = String(Math.abs(value) < 1e6 ? Number(value.toPrecision(7)) : Math.round(value));
+  return hasUnit ? text.replace(/\d+/, (whole) => whole.replaceAll(/\B(?=(?:\d{3})+$)/g, ',')) : text;
 }
 
 /**

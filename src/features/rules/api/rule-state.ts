@@ -98,6 +98,10 @@ export interface AlarmReading {
   readonly unit?: string;
   /** The threshold that the value was above or below. */
   readonly limit?: number;
+  /** The newest value, once the alarm has evaluated one after the raise. It no longer changes when the alarm has cleared. */
+  readonly current?: unknown;
+  /** The value that was farthest beyond the limit, if that is not `value`. */
+  readonly peak?: number;
 }
 
 /** The delivery status of the newest message about an alarm, for one receiver or one `notify` step. */

@@ -12,14 +12,23 @@ import { durationToText } from '../../../config/units.js';
 import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import { segmentToText } from '../../../base/topic.js';
 import { keyToPath } from '../../../base/value-paths.js';
-import { type ConditionValue, findConditionValues, findFieldPath } from '../../../expression/condition-values.js';
+import {
+  type ComparedValue,
+  type ConditionValue,
+  findConditionValues,
+  findFieldPath,
+  listComparedValues,
+  listFieldPaths,
+  readConditionValue,
+} from '../../../expression/condition-values.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { nameToRef } from '../../devices/api/device-names.js';
 import type { ValueModel } from '../../devices/api/product.js';
 import { unitToText } from '../../devices/api/unit-text.js';
-import { findStateText, readingToText } from '../api/alarm-value.js';
+import { findStateText, nameToText, numberToText, readingToText } from '../api/alarm-value.js';
 import type { AlarmReading } from '../api/rule-state.js';
 import { findTopicDevice } from '../attributes/attribute-names.js';
+import type { TrackedValue } from '../machine/alarm-trend.js';
 import type { AlarmPlan, RaiseContext } from '../machine/rule-plan.js';
 import { truncateUtf8 } from '../receivers/alarm-text.js';
 import { findChild, pairsOf, textOf } from './yaml-nodes.js';
@@ -40,6 +49,8 @@ export interface AlarmSources {
 interface ExplainInput extends AlarmSources, Pick<AlarmPlan, 'times'> {
   /** Source of the `raise` condition. Empty for a `silent` alarm, which is raised when no events arrive. */
   readonly raise: string;
+  /** Source of the rule's `where` condition, or empty. */
+  readonly where: string;
   /** The topic patterns that the rule listens to. */
   readonly patterns: readonly string[];
   readonly expressions: ExpressionCompiler;
@@ -80,20 +91,29 @@ const chartedKinds: ReadonlySet<string> = new Set(['avg', 'min', 'max', 'first',
 const summedKinds: ReadonlySet<string> = new Set(['sum', 'delta']);
 
 /**
- * Creates the function that explains why an alarm was raised. The condition is parsed at the first raise, when it is
- * known to be valid.
+ * Creates the functions that explain why an alarm was raised, and read the same values from later events. The condition
+ * is parsed at the first use, when it is known to be valid.
  */
-export function createExplain(rule: ExplainInput): AlarmPlan['explain'] {
+export function createExplanation(rule: ExplainInput): Pick<AlarmPlan, 'explain' | 'readTracked'> {
   const { raise, roots, times, expressions } = rule;
   const [findOrigin, findPropertyModels] = [createFindOrigin(rule), createFindPropertyModels(rule.patterns)];
   const timesText = times === undefined ? '' : `, ${times.count} times in ${formatDuration(times.withinMs)}`;
+  const isExplained = raise !== '' && raise.length <= conditionLengthMax;
   let ast: ASTNode | undefined;
-  return (raised) => {
+  let compared: ReadonlyMap<string, ComparedValue> | undefined;
+  const getAst = (): ASTNode => (ast ??= expressions.parse(raise));
+  const getCompared = (): ReadonlyMap<string, ComparedValue> =>
+    (compared ??= isExplained ? listComparedValues(getAst()) : new Map());
+  const describeSilence = createDescribeSilence(rule);
+  const readTracked: AlarmPlan['readTracked'] = (path, message) => {
+    const value = readConditionValue(path, getCompared(), message);
+    return typeof value === 'string' ? shorten(value) : value;
+  };
+  const explain: AlarmPlan['explain'] = (raised) => {
     const { message, waitMs = 0 } = raised;
     const durationText = waitMs > 0 ? ` for ${formatDuration(waitMs)}` : timesText;
-    if (raise === '') return { reason: `silent${durationText}` };
-    const conditionValues =
-      raise.length > conditionLengthMax ? [] : findConditionValues((ast ??= expressions.parse(raise)), roots, message);
+    if (raise === '') return { reason: describeSilence(findPropertyModels(raised)) + durationText };
+    const conditionValues = isExplained ? findConditionValues(getAst(), roots, message) : [];
     // An event about a device's state, such as offline, is described by its state text instead of by readings.
     const state = findStateText(message.value);
     const measurements =
@@ -104,8 +124,52 @@ export function createExplain(rule: ExplainInput): AlarmPlan['explain'] {
     const readings = values.map((one) => toReading(one, findOrigin(one.path), fields));
     const clauses = readings.map((one, at) => toClause(one, values[at]?.bound));
     if (state !== undefined && measurements.length < conditionValues.length) clauses.unshift(shorten(state));
-    return { reason: clauses.join(' and ') + durationText, readings };
+    const tracked = values.map((one) => toTracked(one, getCompared()));
+    return { reason: clauses.join(' and ') + durationText, readings, tracked };
   };
+  return { explain, readTracked };
+}
+
+function toTracked({ path, bound }: ConditionValue, compared: ReadonlyMap<string, ComparedValue>): TrackedValue {
+  // The value of the previous event has no present.
+  if (path[0] === 'previous') return { path: [] };
+  if (bound === undefined) return { path };
+  if (compared.get(path.join())?.hasBothLimits === true) return { path, worse: 'both' };
+  return { path, worse: bound.operator.startsWith('>') ? 'higher' : 'lower' };
+}
+
+/**
+ * Creates the function that says what a `silent` alarm has been missing. If `where` selects events by their values, the
+ * device may be sending all the time, so it is not called silent.
+ */
+function createDescribeSilence({ where, patterns, expressions }: ExplainInput): (fields: PropertyModels) => string {
+  // In the message of a device, the fields beside `properties` say who sent it, and are no measurements.
+  const isOfDevices = patterns.every((one) => /(?:^|\/)device\//.test(one));
+  const listProperties = (ast: ASTNode, root: string): readonly (readonly string[])[] =>
+    listFieldPaths(ast)
+      .filter((path) => path[0] === root)
+      .map((path) => findProperty(path) ?? (isOfDevices ? [] : path.slice(1)))
+      .filter(({ length }) => length > 0);
+  const analyze = (): { readonly lead: string; readonly paths: readonly (readonly string[])[] } => {
+    if (where === '' || where.length > conditionLengthMax) return { lead: '', paths: [] };
+    const ast = expressions.parse(where);
+    const [reported, previous] = [listProperties(ast, 'value'), listProperties(ast, 'previous')];
+    if (previous.length > 0) return { lead: 'no change of', paths: previous };
+    return { lead: testsOnlyPresence(ast) ? 'no report of' : 'no matching report of', paths: reported };
+  };
+  let analysis: ReturnType<typeof analyze> | undefined;
+  return (fields) => {
+    const { lead, paths } = (analysis ??= analyze());
+    const names = new Set(paths.map((path) => nameToText(shorten(describeProperty(path, fields).title))));
+    return names.size === 0 ? 'silent' : `${lead} ${[...names].slice(0, readingsMax).join(', ')}`;
+  };
+}
+
+/** Whether a condition consists only of tests such as `has(x)` and `x != null`. */
+function testsOnlyPresence({ op, args }: ASTNode): boolean {
+  if (op === '&&' || op === '||') return args.every((side) => testsOnlyPresence(side));
+  if (op === '!=') return args[1].op === 'value' && args[1].args === null;
+  return op === 'call' && args[0] === 'has';
 }
 
 /**
@@ -200,8 +264,10 @@ function describeProperty(
 }
 
 function toClause({ name, value, unit }: AlarmReading, bound: ConditionValue['bound']): string {
-  const clause = `${name} is ${readingToText(value, unit)}`;
-  return bound === undefined ? clause : `${clause}, ${relations[bound.operator]} ${readingToText(bound.limit)}`;
+  const clause = `${nameToText(name)} is ${readingToText(value, unit)}`;
+  return bound === undefined
+    ? clause
+    : `${clause}, ${relations[bound.operator]} ${numberToText(bound.limit, unit !== undefined)}`;
 }
 
 function shorten(text: string): string {

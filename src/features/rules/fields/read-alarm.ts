@@ -10,7 +10,7 @@ import { alarmSeverities } from '../api/rule-state.js';
 import type { RuleValue } from '../api.js';
 import type { AlarmPlan } from '../machine/rule-plan.js';
 import { alarmFields } from '../options.js';
-import { type AlarmSources, createExplain } from './alarm-reason.js';
+import { type AlarmSources, createExplanation } from './alarm-reason.js';
 import type { FileField } from './file-field.js';
 import { findChild, textOf } from './yaml-nodes.js';
 
@@ -90,7 +90,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     forMs,
     clearForMs: clearFor,
     times: timesWithin,
-    explain: createExplain({ ...sources, raise: raiseText, times: timesWithin, patterns, expressions }),
+    ...createExplanation({ ...sources, raise: raiseText, where, times: timesWithin, patterns, expressions }),
     silentMs: silent,
     isSignOfLife: (topic) => !ignoredSuffixes.some((end) => topic.endsWith(end) && deviceSubtopic.test(topic)),
     repeatMs: repeat,

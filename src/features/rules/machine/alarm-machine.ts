@@ -3,6 +3,7 @@ import { findBusTenant, findTenant } from '../../../base/tenant-names.js';
 import { findReconnectDeadlineMs, reconnectGraceMs } from '../../devices/api/machine/reconnect-grace.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
+import { recoverTrend, updateTrend, withTrend } from './alarm-trend.js';
 import { unsetBeforeMs } from './device-clock.js';
 import { type KeyState, toStoredMessage, valueBytesMax, estimateStoredBytes } from './key-state.js';
 import { keyToMessage, type RuleEffects, type KeyOutput } from './rule-effects.js';
@@ -93,7 +94,19 @@ export class AlarmMachine {
     if (isHit === true || silentMs !== undefined) state.cause = toStoredMessage(message);
     const evaluated = { message, isHit, timeMs };
     if (alarm?.active !== true) return this.#evaluateInactive(state, evaluated, nowMs);
+    this.#updateTrend(state, alarm, evaluated);
     return this.#evaluateActive(state, alarm, evaluated, nowMs);
+  }
+
+  #updateTrend(state: KeyState, alarm: Alarm, event: Omit<EvaluatedEvent, 'timeMs'>): void {
+    const { window, hasOwnKeys } = this.#rule;
+    if (alarm.readings === undefined || findEventTenant(this.#rule, event.message) !== alarm.tenant) return;
+    if (state.trend?.raisedMs !== alarm.raisedMs) {
+      // Without its trend, an alarm does not say which aggregate or which of several devices its readings came from.
+      if (window !== undefined || !hasOwnKeys) return;
+      state.trend = recoverTrend(alarm, event.message.topic);
+    }
+    state.trend = updateTrend(state.trend, alarm, event, this.#plan.readTracked);
   }
 
   /**
@@ -165,6 +178,9 @@ export class AlarmMachine {
       output: results,
     });
     const empty = withResults(results);
+    if (alarm?.active === true) {
+      this.#updateTrend(state, alarm, { message: empty, isHit: evaluatesTo(raise, empty, true) });
+    }
     // The `for` timer is cancelled only if `raise` is definitely false. A condition on an average has no result for an
     // empty window, and the device may simply report less often than once per window.
     if (alarm?.active !== true) state.isQuiet = !evaluatesTo(raise, empty, false);
@@ -245,7 +261,7 @@ export class AlarmMachine {
    * looked up here.
    */
   show(state: KeyState, nowMs: number): Alarm | undefined {
-    const { alarm } = state;
+    const alarm = state.alarm && withTrend(state.alarm, state.trend);
     const muted = alarm?.active === true ? this.#effects.findMute?.(state, nowMs) : undefined;
     return alarm && muted ? { ...alarm, muted } : alarm;
   }
@@ -429,7 +445,9 @@ export class AlarmMachine {
     const atMs = nextChangeMs(state, this.#toChangeTimeMs(state, nowMs));
     const severity = this.#tryEvaluate(this.#plan.severity, message) ?? 'warning';
     const id = `${rule}/${key}/${atMs}`;
-    const explanation = this.#explain(state, message);
+    const { tracked, ...explanation } = this.#explain(state, message) ?? {};
+    const topic = this.#rule.window === undefined ? message.topic : undefined;
+    state.trend = tracked && { raisedMs: atMs, topic, values: tracked };
     state.holdsMs = undefined;
     state.waitMs = undefined;
     state.isQuiet = false;
@@ -456,7 +474,9 @@ export class AlarmMachine {
     state.hits = undefined;
     state.holdsMs = undefined;
     state.unseenMs = undefined;
-    return recordChange(state, bypassMute({ ...alarm, change: 'cleared', active: false }), message, nowMs);
+    const final = withTrend(alarm, state.trend);
+    state.trend = undefined;
+    return recordChange(state, bypassMute({ ...final, change: 'cleared', active: false }), message, nowMs);
   }
 
   #causeOf(state: KeyState): RuleMessage {
@@ -577,7 +597,7 @@ function nextChangeMs({ alarm }: KeyState, nowMs: number): number {
 
 function recordChange(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
   state.alarm = { ...alarm, atMs: nextChangeMs(state, nowMs) };
-  return toOutput(state.alarm, message);
+  return toOutput(withTrend(state.alarm, state.trend), message);
 }
 
 /**
@@ -593,7 +613,7 @@ function bypassMute(alarm: Alarm): Alarm {
 /** Records a change that is announced despite a mute. The stored alarm stays muted. */
 function changeBypassingMute(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
   state.alarm = { ...alarm, atMs: nextChangeMs(state, nowMs) };
-  return toOutput(bypassMute(state.alarm), message);
+  return toOutput(bypassMute(withTrend(state.alarm, state.trend)), message);
 }
 
 function toOutput(alarm: Alarm, message: RuleMessage): KeyOutput {

@@ -94,7 +94,7 @@ export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): Key
   const extraFields = lists[state.windows.length];
   if (extraFields === undefined) return state;
   if (!isExtraFields(extraFields)) throw corruptRecordError(key);
-  [state.held, state.lateRun, state.isQuiet, state.unseenMs, state.reading, state.waitMs] = extraFields;
+  [state.held, state.lateRun, state.isQuiet, state.unseenMs, state.reading, state.waitMs, state.trend] = extraFields;
   for (const [, heldBytes] of state.held ?? []) state.heldBytes += heldBytes;
   return state;
 }
@@ -107,6 +107,7 @@ type ExtraFields = [
   KeyState['unseenMs']?,
   KeyState['reading']?,
   KeyState['waitMs']?,
+  KeyState['trend']?,
 ];
 
 function stateToValues(state: KeyState) {
@@ -118,7 +119,8 @@ function stateToValues(state: KeyState) {
   return [lists, readings, hits, previous, published, event, cause, alarm, ended] as const;
 }
 
-function stateToExtraFields({ held, lateRun, isQuiet, unseenMs, reading, waitMs }: KeyState): ExtraFields {
+function stateToExtraFields({ held, lateRun, isQuiet, unseenMs, reading, waitMs, trend }: KeyState): ExtraFields {
+  if (trend !== undefined) return [held, lateRun, isQuiet, unseenMs, reading, waitMs, trend];
   if ((reading ?? waitMs) !== undefined) return [held, lateRun, isQuiet, unseenMs, reading, waitMs];
   return unseenMs === undefined ? [held, lateRun, isQuiet] : [held, lateRun, isQuiet, unseenMs];
 }

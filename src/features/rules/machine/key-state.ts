@@ -2,6 +2,7 @@ import { dataDepthMax, isData, toDataOfThisRealm, isMap, isSet } from '../../../
 import type { ReportOrder } from '../../devices/api/machine/report-order.js';
 import type { Alarm } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
+import type { AlarmTrend } from './alarm-trend.js';
 
 /**
  * Each new key copies this empty array instead of using the literal `[]`. V8 tracks how long the objects of each
@@ -132,6 +133,8 @@ export class KeyState {
   /** The message that the alarm last evaluated. A timer passes it to the actions. */
   cause: RuleMessage | undefined = undefined;
   alarm: Alarm | undefined = undefined;
+  /** The current values and the peaks of the active alarm. */
+  trend: AlarmTrend | undefined = undefined;
   /**
    * Alarms whose end has not been announced yet. They were ended by a new version of the rule, or by the merge of two
    * states after a network partition.
@@ -153,7 +156,8 @@ export class KeyState {
    * True if the state has a field that was added to the record format later. Such fields are encoded in an extra list.
    */
   get hasEventOrder(): boolean {
-    return this.isQuiet || (this.held ?? this.lateRun ?? this.unseenMs ?? this.reading ?? this.waitMs) !== undefined;
+    if (this.isQuiet || this.trend !== undefined) return true;
+    return (this.held ?? this.lateRun ?? this.unseenMs ?? this.reading ?? this.waitMs) !== undefined;
   }
 
   /**

@@ -43,7 +43,7 @@ export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedS
   for (const other of others) mergeAlarms(state, other);
   // While an alarm is active, `holdsMs` is the start of the delay before it clears. Otherwise it is the start of the
   // delay before a raise. If the merge has cleared the alarm, the old value would start a raise, so it is reset.
-  if (wasActive === true && state.alarm?.active === false) state.holdsMs = undefined;
+  if (wasActive === true && state.alarm?.active === false) state.holdsMs = state.trend = undefined;
   return { state, hasDropped };
 }
 
@@ -101,6 +101,7 @@ export function mergeAlarms(winner: KeyState, other: KeyState): void {
   }
   Object.assign(winner, {
     alarm: otherAlarm,
+    trend: other.trend,
     cause: other.cause,
     toldMs: other.toldMs,
     unseenMs: other.unseenMs,

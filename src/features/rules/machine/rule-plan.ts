@@ -2,6 +2,7 @@ import type { ThingModel } from '../../devices/api/product.js';
 import type { Alarm, AlarmSeverity } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import type { Aggregate } from './aggregates.js';
+import type { ReadTracked, TrackedValue } from './alarm-trend.js';
 import type { WindowCalendar } from './window-calendar.js';
 
 /**
@@ -146,8 +147,11 @@ export interface AlarmPlan {
   readonly repeatMs: number | undefined;
   /** Delay from the raise to each escalation, in ascending order. */
   readonly escalateMs: readonly number[];
-  /** Describes why an alarm is raised. */
-  readonly explain: (raise: RaiseContext) => Pick<Alarm, 'reason' | 'readings'>;
+  /** Describes why an alarm is raised. `tracked` says for each reading where its later values come from. */
+  readonly explain: (
+    raise: RaiseContext,
+  ) => Pick<Alarm, 'reason' | 'readings'> & { readonly tracked?: readonly TrackedValue[] };
+  readonly readTracked: ReadTracked;
   /**
    * Computes the severity. It does not drop below the current one (`current`) while the condition of that severity is
    * unknown.

@@ -36,16 +36,19 @@ export function mayStayUnchanged({ window, time, nextAt, keeps, alarm }: RulePla
   return (window ?? time ?? nextAt ?? alarm?.silentMs) === undefined && !keeps.elapsed;
 }
 
+const unwrittenFields: ReadonlySet<string> = new Set(['usedMs', 'cause', 'trend']);
+
 /**
  * Compares the state of a key with a shallow copy from before an event. It ignores differences that need no write:
  * - The time of the last event (`usedMs`).
  * - The position of the last report (`reading`), unless its flag `mustStore`, at index 2, is set.
+ * - The current values and peaks of an active alarm (`trend`).
  * - The last message of an active alarm (`cause`), as far as no action can see the difference.
  */
 export function isSameState(before: KeyState, after: KeyState, plan: RulePlan, codec: Codec): boolean {
   for (const [name, value] of Object.entries(before)) {
     const newValue: unknown = Reflect.get(after, name);
-    if (newValue === value || name === 'usedMs' || name === 'cause') continue;
+    if (newValue === value || unwrittenFields.has(name)) continue;
     if (name === 'reading' && before.reading?.[2] !== true && after.reading?.[2] !== true) continue;
     if (name !== 'previous' || !hasSameEncoding(newValue, value, codec)) return false;
   }

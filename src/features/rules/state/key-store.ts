@@ -138,7 +138,21 @@ export class KeyStore {
     const state = readKeyRecord(key, record, this.#deps.codec);
     this.#onRead(record.length);
     if (slot.usedMs.size > 0) state.usedMs = slot.usedMs.get(key) ?? state.usedMs;
+    slot.restoreTrend(state);
     return state;
+  }
+
+  /** Remembers the trend of a key that needs no write otherwise. */
+  cacheTrend(slot: OwnedSlot, { key, trend }: KeyState): void {
+    if (trend !== undefined) slot.trends.set(key, trend);
+  }
+
+  /** Adds the keys whose trend is only in memory to the next write. */
+  saveTrends(slot: OwnedSlot): void {
+    for (const key of Array.from(slot.trends.keys())) {
+      const state = this.find(slot, key);
+      if (state !== undefined) this.save(slot, state);
+    }
   }
 
   /**
@@ -267,6 +281,7 @@ export class KeyStore {
     if (changed.size === 0) return { changes, confirmed };
     for (const state of changed.values()) {
       if (slot.usedMs.size > 0) slot.usedMs.delete(state.key);
+      if (slot.trends.size > 0) slot.trends.delete(state.key);
       if (!state.isStored) slot.queriedMs.delete(state.key);
       changes.push({ key: state.key, value: this.#toRecord(slot, state) });
     }
@@ -314,9 +329,11 @@ export class KeyStore {
     this.memory?.set(slot, key, record.length);
     try {
       const state = this.#convert(key, record, shiftMs ?? 0, slot);
+      slot.restoreTrend(state);
       if (restored !== undefined && stored !== undefined) state.ended = this.#convert(key, stored, 0, slot).ended;
       this.#reannounceRestoredAlarm(state);
       slot.usedMs.delete(key);
+      slot.trends.delete(key);
       slot.queriedMs.delete(key);
       if (readRecordHead(record).shape !== this.machine.plan.shape) monitor.reset(1);
       state.wakeMs = undefined;

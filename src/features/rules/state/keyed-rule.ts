@@ -12,6 +12,7 @@ import { after } from '../../../base/clock.js';
 import { ClusterError, readField, withoutCode } from '../../../base/errors.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import { sleep } from '../../../base/time/waiting.js';
+import { withTrend } from '../machine/alarm-trend.js';
 import { KeyState } from '../machine/key-state.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
@@ -509,7 +510,7 @@ export class KeyedRule {
     const state = existing ?? new KeyState(key);
     store.machine.request(state, request[0], request[1], time.now());
     store.save(slot, state);
-    return state.alarm;
+    return state.alarm && withTrend(state.alarm, state.trend);
   }
 
   /**

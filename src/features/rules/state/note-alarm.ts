@@ -16,7 +16,7 @@ export function noteAlarm(
   alarm: Alarm,
   cause: RuleMessage | undefined,
 ): void {
-  const { rule, key, severity, raisedMs, atMs, by, note, escalation, reason } = alarm;
+  const { rule, key, severity, raisedMs, atMs, by, note, escalation, reason, readings } = alarm;
   // An alarm that was raised during a mute is announced as `raised` again when the mute ends. Its raise is already
   // recorded, so that is recorded as `unmuted`.
   const change = alarm.change === 'raised' && atMs > raisedMs ? 'unmuted' : alarm.change;
@@ -38,6 +38,7 @@ export function noteAlarm(
     escalation,
     muted,
     reason,
+    readings,
     value: alarm.value,
   });
   const id = `${alarm.id}/${change}/${atMs}`;

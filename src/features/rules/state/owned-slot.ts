@@ -1,5 +1,6 @@
 import { type Live, LiveList } from '../../../base/collections/live-list.js';
 import { SmallMap } from '../../../base/collections/small-map.js';
+import type { AlarmTrend } from '../machine/alarm-trend.js';
 import type { KeyState } from '../machine/key-state.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { SlotChange } from './rule-role.js';
@@ -84,6 +85,11 @@ export class OwnedSlot {
    * separate because an event is never processed at a time before `usedMs`, and a query must not have that effect.
    */
   readonly queriedMs: SmallMap<string, number> = new SmallMap();
+  /**
+   * By key, the trend of its active alarm, if that is newer than the record. It is written with the next change of the
+   * key, and before a handover.
+   */
+  readonly trends: SmallMap<string, AlarmTrend> = new SmallMap();
   /** Changes for the next write to records that are not the state of a key: outputs, latest values and event ids. */
   changes: SlotChange[] = [];
   /** Outputs that may run once the next write is confirmed. */
@@ -116,6 +122,12 @@ export class OwnedSlot {
   /** Returns the last use of a key, whether it is written or not. */
   findLastUseMs(key: string, knownMs: number): number {
     return this.findUnwrittenUseMs(key, knownMs) ?? knownMs;
+  }
+
+  /** Gives a state that was decoded from its record the newer trend of its alarm, if there is one. */
+  restoreTrend(state: KeyState): void {
+    const trend = this.trends.size === 0 ? undefined : this.trends.get(state.key);
+    if (trend !== undefined && trend.raisedMs === state.alarm?.raisedMs) state.trend = trend;
   }
 
   /** True if all keys are loaded, so they have their timers and `alarms` is complete. */

@@ -278,6 +278,7 @@ export class RuleState {
   #saveIfChanged(slot: OwnedSlot, state: KeyState, before: KeyState | undefined): void {
     if (before !== undefined && isSameState(before, state, this.store.machine.plan, this.#deps.codec)) {
       slot.usedMs.set(state.key, state.usedMs);
+      if (state.trend !== before.trend) this.store.cacheTrend(slot, state);
     } else this.store.save(slot, state);
   }
 
@@ -384,10 +385,12 @@ export class RuleState {
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.maySkipUseTimeWrite(state, nowMs)) return null;
     this.#restorePosition(slot, state);
+    const { trend } = state;
     scheduler?.open();
     const outcome = this.#getDryRun().evaluate(state, event, nowMs);
     scheduler?.close();
     if (outcome !== undefined) this.#cachePosition(slot, state);
+    if (outcome !== undefined && state.trend !== trend) store.cacheTrend(slot, state);
     if (outcome !== undefined && state.isStored) slot.queriedMs.set(key, state.usedMs);
     return outcome ?? null;
   }
@@ -468,10 +471,11 @@ export class RuleState {
 
   /**
    * Like `write`, before another node or a later start reads the records. It includes the latest values that this node
-   * received before it owned the slot.
+   * received before it owned the slot, and the current values of alarms.
    */
   writeForOthers(slot: OwnedSlot): void {
     this.#deps.joins().latest?.readReceived(() => this.#deps.placed.records(slot.index));
+    this.store.saveTrends(slot);
     this.write(slot);
   }
 

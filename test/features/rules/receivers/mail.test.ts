@@ -63,7 +63,7 @@ describe('mail about alarms', () => {
     await site.send('/hot/k', 0);
     full.clear();
     await site.plant.pass(200_000);
-    assert.deepEqual(inbox('night'), ['k: value was 1, above 0']);
+    assert.deepEqual(inbox('night'), ['k: value was 1, above 0, now 0']);
   });
 });
 

@@ -227,6 +227,24 @@ describe('a report that leaves an alarm active', function () {
     });
   }
 
+  it('gives lists and the end its value without a write, also after a handover @slow', async () => {
+    const { rules, cluster, device, report } = await start(alarm);
+    const read = async (): Promise<unknown> =>
+      (await cluster.settle(rules.runner('a').describeKey('r', device)))?.alarm?.readings;
+    const atRaise = { name: 'value', value: 90, limit: 80 };
+    assert.ok(await report('a', 90, 1000));
+    await cluster.pass(2000);
+    const { syncs } = cluster.disk('b').counts;
+    for (const value of [120, 100]) assert.ok(await report('a', value, 1000));
+    assert.equal(cluster.disk('b').counts.syncs, syncs);
+    assert.deepEqual(await read(), [{ ...atRaise, current: 100, peak: 120 }]);
+    await cluster.settle(cluster.stop('b'));
+    await cluster.pass(6000);
+    assert.deepEqual(await read(), [{ ...atRaise, current: 100, peak: 120 }]);
+    assert.ok(await report('a', 60, 1000));
+    assert.deepEqual(await read(), [{ ...atRaise, current: 60, peak: 120 }]);
+  });
+
   it('is stored while the alarm is pending, because it sets the value of the alarm @slow', async () => {
     const { rules, cluster, device, report } = await start(`${head}alarm: { raise: value > 80, for: 10s }`);
     for (const value of [90, 91, 92]) assert.ok(await report('a', value, 1000));

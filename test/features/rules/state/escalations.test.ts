@@ -69,7 +69,7 @@ describe('an alarm that nobody acknowledges', () => {
     };
     const [old, moved] = [store(createMachine(alarm).machine), store(machine)];
     shiftState(machine.plan, moved, 5000);
-    assert.deepEqual([old.hasEventOrder, machine.dueMs(old), machine.dueMs(moved)], [false, 601_000, 606_000]);
+    assert.deepEqual([old.unseenMs, machine.dueMs(old), machine.dueMs(moved)], [undefined, 601_000, 606_000]);
     machine.advance(old, 100 * minute);
     assert.deepEqual(
       (outputs as Alarm[]).map(({ escalation }) => escalation),
