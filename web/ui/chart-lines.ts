@@ -9,12 +9,24 @@ export interface Span {
   readonly toMs: number;
 }
 
-/** An active alarm, to be marked in the chart of its property. */
+/** An alarm, to be marked in the chart of its property. */
 export interface AlarmMark {
   readonly rule: string;
   readonly raisedMs: number;
+  /** Missing while the alarm is active. */
+  readonly endedMs?: number;
   /** The threshold that the alarm's rule checks, if it has one. */
   readonly limit: number | undefined;
+}
+
+/** Groups the marks that share an entry of the legend. An active alarm has its own entry. */
+export function groupMarks(marks: readonly AlarmMark[]): readonly (AlarmMark & { readonly count: number })[] {
+  const groups = new Map<string, AlarmMark & { readonly count: number }>();
+  for (const mark of marks) {
+    const key = JSON.stringify([mark.rule, mark.limit, mark.endedMs === undefined && mark.raisedMs]);
+    groups.set(key, { ...mark, count: (groups.get(key)?.count ?? 0) + 1 });
+  }
+  return [...groups.values()];
 }
 
 /** One series of a chart, with a value for each of the chart's times, or `null` where it has none. */

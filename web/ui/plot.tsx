@@ -1,9 +1,17 @@
 import type { RefObject, VNode } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
-import { readingToText, timeToText, toVisible } from '../data/format.js';
+import { durationToText, readingToText, timeToText, toVisible } from '../data/format.js';
 import { Text } from './basics.js';
-import { type AlarmMark, findDots, findValueAt, type Lines, type Span, toPlotValues } from './chart-lines.js';
+import {
+  type AlarmMark,
+  findDots,
+  findValueAt,
+  groupMarks,
+  type Lines,
+  type Span,
+  toPlotValues,
+} from './chart-lines.js';
 
 /** The data and options of a `Plot`. */
 export interface PlotProps {
@@ -83,10 +91,10 @@ export function Plot(props: PlotProps): VNode {
             </button>
           );
         })}
-        {alarms.map(({ rule, raisedMs, limit }, at) => (
+        {groupMarks(alarms).map((mark, at) => (
           <span key={at}>
-            <i class="alarm-mark" /> <Text of={rule} /> since {timeToText(raisedMs)}
-            {limit !== undefined && `, limit ${withUnit(limit)}`}
+            <i class="alarm-mark" /> <Text of={mark.rule} /> {describeMark(mark)}
+            {mark.limit !== undefined && `, limit ${withUnit(mark.limit)}`}
           </span>
         ))}
         {gaps.length > 0 && (
@@ -237,14 +245,21 @@ function drawMarks(plot: uPlot, { gaps = [], alarms = [] }: PlotState, tones: Re
   ctx.fillStyle = ctx.strokeStyle = tones.alarm;
   ctx.lineWidth = uPlot.pxRatio;
   ctx.setLineDash([6 * uPlot.pxRatio, 4 * uPlot.pxRatio]);
-  for (const { raisedMs, limit } of alarms) {
-    shade(toX(raisedMs), left + width, 0.08);
+  for (const { raisedMs, endedMs } of alarms) {
+    shade(toX(raisedMs), endedMs === undefined ? left + width : toX(endedMs), 0.08);
     shade(toX(raisedMs) - uPlot.pxRatio, toX(raisedMs), 1);
-    if (limit === undefined) continue;
+  }
+  ctx.globalAlpha = 1;
+  for (const limit of new Set(alarms.flatMap((one) => one.limit ?? []))) {
     const y = plot.valToPos(limit, 'y', true);
     ctx.stroke(new Path2D(`M${left} ${y}h${width}`));
   }
   ctx.restore();
+}
+
+function describeMark({ raisedMs, endedMs, count }: AlarmMark & { readonly count: number }): string {
+  if (endedMs === undefined) return `since ${timeToText(raisedMs)}`;
+  return count > 1 ? `${count} times` : `at ${timeToText(raisedMs)} for ${durationToText(endedMs - raisedMs)}`;
 }
 
 function findTimeRange({ span, timesMs }: PlotState): [number, number] {

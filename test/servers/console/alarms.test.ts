@@ -140,6 +140,11 @@ describe('alarms, receivers and runs over the history in Chromium', function inC
     await tab.page.setViewportSize({ width: 390, height: 800 });
     const box = await tab.page.locator('.device-now').getByText('95 °C').boundingBox();
     assert.ok(box !== null && box.y + box.height < 600);
+    const [chart, remove] = await Promise.all([
+      tab.page.locator('.history-charts canvas').first().boundingBox(),
+      tab.button('Delete').boundingBox(),
+    ]);
+    assert.ok(chart !== null && remove !== null && chart.y < 700 && remove.y > chart.y);
     await tab.lookOnPhone('device-alarm');
     await tab.page.unrouteAll({ behavior: 'wait' });
   });
@@ -219,6 +224,27 @@ describe('alarms, receivers and runs over the history in Chromium', function inC
     for (const line of [...total.replace('1d', '2h').split('\n'), 'raise: value.properties.top > 99']) {
       assert.ok(text.includes(line), `${line} is not in ${text}`);
     }
+  });
+
+  inPage('shows the current value of an alarm, and keeps its peak, span and limit after its end', async () => {
+    const report = (heat: number): void => {
+      const value = { product: 'boiler', device: 'b3', timeMs: Date.now(), properties: { flow: 12, heat } };
+      node.bus.publish('/device/boiler/b3/message/property/report', value);
+    };
+    for (const heat of [91, 120, 100]) report(heat);
+    await tab.open('devices?device=boiler/b3&from=5m');
+    await tab.see('Heat was 91 °C, above 80, now 100 °C');
+    report(60);
+    await tab.see(/hot at .* for .*, limit 80 °C/);
+    await tab.look('device-past-alarm');
+    await tab.lookOnPhone('device-past-alarm');
+    await tab.open('alarms?show=past&device=boiler/b3');
+    await tab
+      .row('Past alarms', /Heat was 91 °C, above 80, peak 120 °C(?!, now)/)
+      .getByRole('link', { name: 'Chart' })
+      .click();
+    await tab.see(/hot at .* for .*, limit 80 °C/);
+    await tab.look('chart-of-past-alarm');
   });
 
   inPage('offers accounts and a tenant only what they may do, and asks for nothing else', async () => {

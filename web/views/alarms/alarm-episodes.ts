@@ -5,7 +5,7 @@
  */
 import { readField } from '../../../src/base/errors.js';
 import type { HistoryEntry } from '../../../src/features/history/api.js';
-import { alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
+import { type AlarmReading, alarmSeverities } from '../../../src/features/rules/api/rule-state.js';
 
 /** One alarm from its raise to its end, reconstructed from the timeline entries that were loaded. */
 export interface Episode {
@@ -18,6 +18,8 @@ export interface Episode {
   readonly severity: string;
   readonly raisedMs: number;
   readonly reason?: string;
+  /** The values at the raise, with their peaks. Entries of earlier releases have none. */
+  readonly readings?: readonly AlarmReading[];
   /** Value of the first entry. The entry that clears the alarm has the value that is back to normal. */
   readonly value: unknown;
   /** Whether the first loaded entry is the raise. If false, the alarm began before the loaded entries. */
@@ -51,10 +53,31 @@ export function entriesToEpisodes(entries: readonly HistoryEntry[]): readonly Ep
       // `alarmSeverities` is sorted from highest to lowest, so this selects the higher of the two.
       severity: alarmSeverities.find((one) => one === severity || one === episode.severity) ?? severity,
       handling: [...new Set([...episode.handling, ...describeChange(entry, episode)])],
+      ...readReadings(entry),
       ...(textOf(entry, 'change') === 'cleared' && { endedMs: timeMs }),
     });
   }
   return [...episodes.values()].toSorted((left, right) => right.raisedMs - left.raisedMs);
+}
+
+function readReadings(entry: unknown): Pick<Episode, 'readings'> {
+  const stored = readField(entry, 'readings');
+  return Array.isArray(stored) ? { readings: stored.map((one) => toReading(one)) } : {};
+}
+
+function toReading(one: unknown): AlarmReading {
+  const [value, limit, peak] = ['value', 'limit', 'peak'].map((name) => readField(one, name));
+  const [property, unit] = [textOf(one, 'property'), textOf(one, 'unit')];
+  return {
+    name: textOf(one, 'name'),
+    value,
+    // What was current at the time of an entry is not current today, so no newer value is shown.
+    current: value,
+    ...(property !== '' && { property }),
+    ...(unit !== '' && { unit }),
+    ...(typeof limit === 'number' && { limit }),
+    ...(typeof peak === 'number' && { peak }),
+  };
 }
 
 /** Describes an entry for the `handling` list. `episode` is the episode up to that entry. */

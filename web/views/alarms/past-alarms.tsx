@@ -86,9 +86,8 @@ function Timeline({ filter: { rule, device = '', severity = '' }, session }: Pas
                 ],
                 [
                   'Reason',
-                  (one) => (
-                    <AlarmReason of={{ ...one, active: one.endedMs === undefined }} product={findModel(one.device)} />
-                  ),
+                  // The timeline does not have the current value, so even an active alarm is in the past tense.
+                  (one) => <AlarmReason of={{ ...one, active: false }} product={findModel(one.device)} />,
                   'wide',
                 ],
                 ['Raised', ({ raisedMs }) => timeToText(raisedMs)],

@@ -81,11 +81,16 @@ export function Device({
               properties={values.data?.properties}
             />,
             isNew && connect,
-            <DeviceHistory key="history" device={device} alarms={alarms} />,
+            <DeviceHistory
+              key="history"
+              device={device}
+              alarms={alarms}
+              showsPastAlarms={session.view.includes('alarms')}
+            />,
             <DeviceAlarms key="alarms" device={device} loaded={active} session={session} />,
             <Values key="values" values={values} info={info} product={product} mayChange={mayChange} />,
             <Commands key="commands" info={info} product={product} mayChange={mayChange} />,
-            <Card key="facts" title="Details">
+            <Card key="facts" title="Details" tools={mayChange && <Tools info={info} />}>
               <DeviceDetails info={info} product={product} />
             </Card>,
             <DeviceRecords key="records" device={device} product={product} />,
@@ -121,7 +126,11 @@ function Head({ info, product, mayChange, alarmCount }: DeviceProps & { alarmCou
         <StateBadge of={info} />
         {alarmCount > 0 && <span class="badge bad">{alarmCount === 1 ? '1 alarm' : `${alarmCount} alarms`}</span>}
       </div>
-      <div class="row">{mayChange && <Tools info={info} product={product} />}</div>
+      {mayChange && (
+        <DialogButton label="Edit">
+          {(close) => <EditDialog info={info} product={product} onClose={close} />}
+        </DialogButton>
+      )}
     </section>
   );
 }
@@ -167,7 +176,8 @@ function DeviceDetails({ info, product }: { info: DeviceInfo; product: ProductMo
   );
 }
 
-function Tools({ info, product }: Omit<DeviceProps, 'mayChange'>): VNode {
+/** The rare and the dangerous actions. They are in the Details card, so that alarms and charts come first. */
+function Tools({ info }: Pick<DeviceProps, 'info'>): VNode {
   const { device, state, edge, disabled = false } = info;
   const remove = async (withHistory: boolean): Promise<void> => {
     await post('devices/remove', { device, ...(withHistory && { history: true }) });
@@ -175,9 +185,6 @@ function Tools({ info, product }: Omit<DeviceProps, 'mayChange'>): VNode {
   };
   return (
     <>
-      <DialogButton label="Edit">
-        {(close) => <EditDialog info={info} product={product} onClose={close} />}
-      </DialogButton>
       <DialogButton label="Set a secret">{(close) => <SecretDialog info={info} onClose={close} />}</DialogButton>
       {(state === 'online' || state === 'silent') && edge === undefined && (
         <Action

@@ -1,11 +1,15 @@
 /**
  * Prepares what the console's history charts show besides the stored device readings: the gaps in which readings may be
- * missing, and a mark for each alarm, with the time when it was raised and the limit that was crossed. It also moves
+ * missing, and a mark for each alarm, with its time span and the limit that was crossed. It also moves
  * the properties with alarms to the front.
  */
 import type { HistoryAggregate } from '../../../src/features/history/api.js';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
 import type { AlarmMark, Span } from '../../ui/chart-lines.js';
+import type { Episode } from '../alarms/alarm-episodes.js';
+
+/** An active or a past alarm. */
+export type ChartAlarm = Pick<Episode, 'rule' | 'key' | 'raisedMs' | 'endedMs' | 'readings'>;
 
 /** A time span in which readings may be missing from the history. */
 interface Gap extends Span {
@@ -58,16 +62,40 @@ export function putFirst<Item extends { readonly property: string }>(
   return [...new Set([...front, ...items])];
 }
 
+/**
+ * Joins the active alarms with those from the timeline, and keeps the ones that overlap a span. An alarm that both have
+ * is taken from the timeline only if it has ended there.
+ */
+export function joinAlarms(
+  active: readonly ChartAlarm[],
+  past: readonly ChartAlarm[],
+  span: Span,
+): readonly ChartAlarm[] {
+  const ended = past.filter(({ endedMs }) => endedMs !== undefined);
+  const byId = new Map(
+    [...past, ...active, ...ended].map((one) => [JSON.stringify([one.rule, one.key, one.raisedMs]), one]),
+  );
+  // The span of a range that ends now is as old as its data, so an alarm that has just been raised can lie after it.
+  return [...byId.values()].filter(
+    (one) => active.includes(one) || (one.raisedMs <= span.toMs && (one.endedMs ?? Infinity) >= span.fromMs),
+  );
+}
+
 /** Returns the marks to draw on the chart of `property`, one for each alarm that it raised. */
 export function alarmsToMarks(
-  alarms: readonly Pick<Alarm, 'rule' | 'raisedMs' | 'readings'>[],
+  alarms: readonly Omit<ChartAlarm, 'key'>[],
   property: string,
   aggregate: HistoryAggregate,
 ): readonly AlarmMark[] {
-  return alarms.flatMap(({ rule, raisedMs, readings }) => {
+  return alarms.flatMap(({ rule, raisedMs, endedMs, readings }) => {
     const reading = readings?.find((one) => one.property === property);
     return reading === undefined
       ? []
-      : { rule, raisedMs, limit: accumulatingAggregates.has(aggregate) ? undefined : reading.limit };
+      : {
+          rule,
+          raisedMs,
+          ...(endedMs !== undefined && { endedMs }),
+          limit: accumulatingAggregates.has(aggregate) ? undefined : reading.limit,
+        };
   });
 }

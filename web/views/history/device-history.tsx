@@ -8,7 +8,15 @@ import { joinNames } from './history-series.js';
  * The charts on the page of a device. They read the URL parameters `from`, `range`, `to`, `every`, `aggregate` and
  * `properties`.
  */
-export function DeviceHistory({ device, alarms }: { device: string; alarms: readonly Alarm[] }): VNode {
+export function DeviceHistory({
+  device,
+  alarms,
+  showsPastAlarms,
+}: {
+  device: string;
+  alarms: readonly Alarm[];
+  showsPastAlarms: boolean;
+}): VNode {
   const chartParameters = Object.fromEntries(
     ['from', 'range', 'to', 'every', 'aggregate', 'properties'].map((name) => [name, parameter(name)]),
   );
@@ -17,5 +25,7 @@ export function DeviceHistory({ device, alarms }: { device: string; alarms: read
       Compare with other devices
     </a>
   );
-  return <HistoryCharts key={device} devices={[device]} alarms={alarms} tools={compare} />;
+  return (
+    <HistoryCharts key={device} devices={[device]} alarms={alarms} showsPastAlarms={showsPastAlarms} tools={compare} />
+  );
 }

@@ -1,16 +1,24 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { useId, useMemo } from 'preact/hooks';
+import { useId, useMemo, useState } from 'preact/hooks';
 import type { ProductModel } from '../../../src/features/devices/api/product.js';
 import type { HistoryAggregate } from '../../../src/features/history/api.js';
 import type { Alarm } from '../../../src/features/rules/api/rule-state.js';
 import { address } from '../../data/addresses.js';
 import { useApi } from '../../data/api.js';
-import { toVisible } from '../../data/format.js';
+import { timeToText, toVisible } from '../../data/format.js';
 import { linkWith, parameter } from '../../data/routing.js';
 import { useLoad } from '../../data/use-load.js';
 import { NextStep, Notice, Show, Text } from '../../ui/basics.js';
 import { LinesChart } from '../../ui/chart.js';
-import { alarmsToMarks, listAlarmedProperties, putFirst, splitNotes } from './chart-marks.js';
+import { entriesToEpisodes } from '../alarms/alarm-episodes.js';
+import {
+  alarmsToMarks,
+  type ChartAlarm,
+  joinAlarms,
+  listAlarmedProperties,
+  putFirst,
+  splitNotes,
+} from './chart-marks.js';
 import { ExportHistory } from './export-history.js';
 import { HistoryNotes } from './history-notes.js';
 import { chartsMax, describeProperty, joinNames, seriesToCharts, splitNames } from './history-series.js';
@@ -20,6 +28,8 @@ import { goBy, goToRange, RangeBar, readRange } from './range-bar.js';
 import { findLengthMs, type Move, spanToRange } from './time-range.js';
 
 const defaultRange = '1h';
+/** Maximum number of timeline entries from which past alarms are marked. */
+const alarmEntriesMax = 1000;
 const aggregates: readonly (readonly [HistoryAggregate, string])[] = [
   ['mean', 'Mean'],
   ['min', 'Minimum'],
@@ -70,17 +80,19 @@ const noProducts: readonly ProductModel[] = [];
  * device. The controls keep their state in the URL: the time range, the properties, the period (the length of one time
  * bucket) and the aggregate (how the readings of a bucket are combined).
  *
- * The charts refresh only while the range ends now, which an empty `to` means. `alarms` are marked on them, and their
- * properties come first. `children` are rendered at the top of the controls card.
+ * The charts refresh only while the range ends now, which an empty `to` means. The active `alarms` are marked on them, and their
+ * properties come first. With `showsPastAlarms`, those in the timeline are marked too. `children` are rendered at the top of the controls card.
  */
 export function HistoryCharts({
   devices,
   alarms = [],
+  showsPastAlarms,
   tools,
   children,
 }: {
   devices: readonly string[];
   alarms?: readonly Alarm[];
+  showsPastAlarms: boolean;
   tools?: ComponentChildren;
   children?: ComponentChildren;
 }): VNode {
@@ -91,6 +103,7 @@ export function HistoryCharts({
   const loaded = useLoad(JSON.stringify(request), () => loadHistory(request), refreshMs);
   const products = useApi(address('products'), 60_000).data ?? noProducts;
   const history = loaded.data;
+  const past = usePastAlarms(showsPastAlarms ? history : undefined, refreshMs);
   return (
     <>
       <section class="card history-tools">
@@ -99,7 +112,7 @@ export function HistoryCharts({
           <>
             <div class="top">
               <RangeBar usual={defaultRange} />
-              <div class="row">
+              <div class="row chart-actions">
                 {tools}
                 {history !== undefined && history.series.length > 0 && (
                   <ExportHistory shown={history} products={products} />
@@ -119,11 +132,30 @@ export function HistoryCharts({
           aria-busy={loaded.isStale ? true : undefined}
           onKeyDown={(event) => event.target === event.currentTarget && keyboard.onKey(event)}
         >
-          <Show of={loaded}>{(data) => <Charts shown={data} alarms={alarms} products={products} />}</Show>
+          <Notice tone="info" text={past.note} />
+          <Show of={loaded}>
+            {(data) => <Charts shown={data} alarms={joinAlarms(alarms, past.alarms, data.span)} products={products} />}
+          </Show>
         </div>
       )}
     </>
   );
+}
+
+/** Loads the alarms of the devices and the range of the charts from the timeline. `note` says if some are missing. */
+function usePastAlarms(
+  shown: ShownHistory | undefined,
+  refreshMs: number,
+): { alarms: readonly ChartAlarm[]; note: string } {
+  // The query has no end, because the only entry of an alarm that covers the whole range may be its later end.
+  const query = { device: shown?.recorded ?? [], from: shown?.wish.from ?? '', kind: 'alarm', limit: alarmEntriesMax };
+  const { data, error } = useApi(query.device.length === 0 ? undefined : address('timeline', query), refreshMs);
+  const alarms = useMemo(() => entriesToEpisodes(data?.items ?? []), [data]);
+  if (error !== undefined) return { alarms, note: `Past alarms are not marked: ${error}` };
+  const lastMs = data?.next === undefined ? Infinity : (data.items.at(-1)?.timeMs ?? 0);
+  if (lastMs >= (shown?.span.toMs ?? 0)) return { alarms, note: '' };
+  const note = `Past alarms are marked only until ${timeToText(lastMs)}. Zoom in for later ones.`;
+  return { alarms: alarms.filter(({ endedMs }) => endedMs !== undefined), note };
 }
 
 function readHistoryRequest(devices: readonly string[]): HistoryRequest {
@@ -147,6 +179,7 @@ function ChartOptions({
   products: readonly ProductModel[];
 }): VNode {
   const { properties, devices } = request;
+  const [isOpen, setOpen] = useState(false);
   const titleOf = (property: string): string => {
     // A title comes from the model of a product, so find a device that reports the property.
     const device = shown?.known.find((one) => one.property === property)?.device ?? devices[0] ?? '';
@@ -157,6 +190,9 @@ function ChartOptions({
     .filter((one) => !properties.includes(one));
   return (
     <div class="filter">
+      <button type="button" class="fold" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+        Chart options
+      </button>
       <Select
         label="Aggregate"
         value={request.aggregate}
@@ -243,7 +279,7 @@ function Charts({
   products,
 }: {
   shown: ShownHistory;
-  alarms: readonly Alarm[];
+  alarms: readonly ChartAlarm[];
   products: readonly ProductModel[];
 }): VNode {
   const { wish: request, span, every: period, series, known: availableProperties, notes } = shown;

@@ -16,7 +16,7 @@ export function History({ session }: ViewProps): VNode {
   const requestedDevices = splitNames(parameter('devices'));
   const devices = requestedDevices.slice(0, devicesMax);
   return (
-    <HistoryCharts devices={devices}>
+    <HistoryCharts devices={devices} showsPastAlarms={session.view.includes('alarms')}>
       <DeviceChoice devices={devices} mayAdd={session.manage.includes('devices')} />
       <Notice
         tone="info"

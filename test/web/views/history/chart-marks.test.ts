@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { gapsToNotes } from '../../../../src/features/history/embedded/machine/gap-notes.js';
 import {
   alarmsToMarks,
+  joinAlarms,
   listAlarmedProperties,
   putFirst,
   splitNotes,
@@ -33,5 +34,17 @@ describe('the marks in a chart', () => {
     assert.deepEqual(alarmsToMarks(alarms, 'co2', 'mean'), [{ rule: 'air', raisedMs: 5, limit: 8 }]);
     assert.deepEqual(alarmsToMarks(alarms, 'co2', 'sum'), [{ rule: 'air', raisedMs: 5, limit: undefined }]);
     assert.deepEqual(alarmsToMarks(alarms, 'a', 'mean'), []);
+  });
+
+  it('include each past alarm that overlaps the range, and an active one only once', () => {
+    const alarm = (raisedMs: number, endedMs?: number) => ({
+      rule: 'r',
+      key: 'k',
+      raisedMs,
+      ...(endedMs && { endedMs }),
+    });
+    const past = [alarm(1, 5), alarm(6, 12), alarm(14, 15), alarm(18), alarm(30, 40)];
+    const joined = joinAlarms([alarm(14), alarm(18)], past, { fromMs: 10, toMs: 20 });
+    assert.deepEqual(joined, [alarm(6, 12), alarm(14, 15), alarm(18)]);
   });
 });
