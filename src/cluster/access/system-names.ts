@@ -50,6 +50,21 @@ export function isFromOtherCluster({ headers }: Pick<BusEvent, 'headers'>): bool
   return headers[viaHeader] !== undefined;
 }
 
+/**
+ * The header of a device message that has waited at an edge. It has the time at which the edge received the message,
+ * in milliseconds since 1970 by the clock of this cluster. Only nodes can set it.
+ */
+export const receivedHeader = 'scalebus-received';
+
+/** Returns the time in `receivedHeader`, or `undefined` for an event that has not waited at an edge. */
+export function findReceivedMs({ headers }: Pick<BusEvent, 'headers'>): number | undefined {
+  const text = headers[receivedHeader];
+  return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
+}
+
+/** The stream in which an edge keeps the messages of its devices until its hub has them. */
+export const outboxStream = 'scalebus-edge.outbox';
+
 /** Checks whether only the broker may publish on an MQTT topic. */
 export function isSystemMqttTopic(topic: string): boolean {
   return topic.charCodeAt(0) === 0x24 && /^\$(?:SYS|share|queue|tenant)\//.test(topic) && !isBridgeStateTopic(topic);
@@ -79,12 +94,17 @@ export function isSystemService(service: string): boolean {
 
 /** Checks whether a stream holds the internal data of a feature. */
 export function isSystemStream(stream: string): boolean {
-  return /^(?:backlog|bridge|history|scalebus-job)\./.test(toOwnName(stream));
+  return /^(?:backlog|bridge|history|scalebus-job|scalebus-edge)\./.test(toOwnName(stream));
 }
 
 /** Checks whether a feature uses a bus group to distribute its internal work. */
 export function isSystemGroup(group: string): boolean {
   return /^(?:(?:rule|alarm|removal)\/|bridge-|scalebus\.|(?:listener|mqtt-intake|paused-rules)$)/.test(group);
+}
+
+/** Checks whether a bus group consists of the nodes that run one rule or bridge. */
+export function isResourceGroup(group: string): boolean {
+  return /^(?:(?:rule|removal)\/|bridge-.+-(?:oldest|local-first)$)/.test(group);
 }
 
 /**
@@ -105,7 +125,7 @@ export function createFileStreamRefusal(): ClusterError {
 /** For each kind of sender, a pattern for the names of the headers that it cannot set. */
 const systemHeaders = {
   /** An edge has the fewest restrictions, because it must set the headers that prevent loops and detect duplicates. */
-  edge: /^(?:scalebus-(?:user|route|noted|context|forwarded\/caller)|mqtt-retainer)$/,
+  edge: /^(?:scalebus-(?:user|route|noted|context|received|forwarded\/caller)|mqtt-retainer)$/,
   /**
    * A client may set the `mqtt-` headers that control delivery, such as `mqtt-retain`. It may also be the bridge of
    * another cluster, which needs `scalebus-id`, `scalebus-via` and `scalebus-from`.

@@ -2,6 +2,7 @@ import { must } from '../../base/assert.js';
 import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import { orderHeader } from '../devices/api/machine/report-order.js';
+import { receivedHeader } from '../../cluster/access/system-names.js';
 import { endsInTime, within } from '../../base/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToString } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
@@ -232,9 +233,9 @@ export class Intake {
         waitingNode: awaitsDelivery ? this.#deps.self : '',
         routeFingerprints: match.routeFingerprints,
       });
-      // Remove the header with which this cluster orders the reports of a device, because it means nothing to the
+      // Remove the headers with which this cluster orders the reports of a device, because they mean nothing to the
       // server. If the publisher has set a route header, it is overwritten.
-      const { [orderHeader]: _order, ...headers }: Record<string, string> = event.headers;
+      const { [orderHeader]: _order, [receivedHeader]: _received, ...headers }: Record<string, string> = event.headers;
       headers[routeHeader] = mark;
       const value = queues.encode(event.value);
       const head = { source, id, key, headers, edge: undefined, missed: undefined };

@@ -11,6 +11,7 @@ import type { HubFile, FilePartsRequest } from './api/hub-files.js';
 import type { EdgeOffer, OfferedStream, SentPart, CollectedStream } from './hub-connection.js';
 import type { CallMessage } from './call-message.js';
 import type { LiveMessage, LivePatterns } from './live-link.js';
+import type { OutboxResponse } from './outbox/outbox-messages.js';
 import type { FeedingStream } from './source-path.js';
 
 /**
@@ -20,7 +21,15 @@ import type { FeedingStream } from './source-path.js';
 export interface LiveStart {
   readonly kind: 'start';
   readonly patterns: LivePatterns;
+  /** Set by hubs after 0.3.0, which acknowledge the events from the edge's outbox. */
+  readonly sendsReceipts?: true;
 }
+
+/** What an edge sends on the channel `live`. */
+export type FromEdge = LiveMessage;
+
+/** What a hub sends on the channel `live`. */
+export type FromHub = LiveMessage | LiveStart | OutboxResponse;
 
 /** A message from an edge on the channel that transfers one log. The first message is `open`. */
 export type ChannelMessage =
@@ -82,7 +91,7 @@ export const edgeContract = defineService('scalebus.edge', {
      */
     cutOff: stream<void, boolean>(),
     /** Carries bus events and requests in both directions. */
-    live: channel<LiveMessage, LiveMessage | LiveStart>(),
+    live: channel<FromEdge, FromHub>(),
     /** Carries service calls in both directions. */
     calls: channel<CallMessage, CallMessage>(),
     /** Carries the states of the edge's devices to the hub. */

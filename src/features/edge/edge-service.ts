@@ -102,7 +102,7 @@ export function edgeHandlers(
       // The edge may open this channel because its previous connection has died without the hub noticing. Ask all hub
       // nodes to check their connections to this edge, so that they stop routing requests to a dead one.
       void announceCarrier(host, edge);
-      return serveLive(messages, { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) }, access);
+      return serveLive(messages, { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) }, host);
     }),
     calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(preEncode, (messages, context) => {
       const { caller: edge } = context;

@@ -6,7 +6,7 @@
  * restart. So the edge persists the plan with the hub's positions, and places holds on its logs. A hold protects the
  * records from a given sequence on.
  */
-import { isFileStream } from '../../cluster/access/system-names.js';
+import { isFileStream, outboxStream } from '../../cluster/access/system-names.js';
 import { bytesToText, textToBytes } from '../../base/text.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { OfferedStream, CollectedStream } from './hub-connection.js';
@@ -25,7 +25,12 @@ export interface SentStreamState {
   readonly position: number;
 }
 
-/** Gives `EdgeAgent` access to the streams that this node hosts, except file streams. */
+/** Whether a hub may collect a stream. The bytes of files stay at the edge, and the outbox has its own sender. */
+export function isOffered(stream: string): boolean {
+  return !isFileStream(stream) && stream !== outboxStream;
+}
+
+/** Gives `EdgeAgent` access to the streams that this node hosts, as far as a hub may collect them. */
 export class EdgeStreams {
   readonly #streams: NodeStreams;
   readonly #local: LocalStreams;
@@ -54,7 +59,7 @@ export class EdgeStreams {
   }
 
   find(name: string): SentStream | undefined {
-    const stream = isFileStream(name) ? undefined : this.#local.findHosted(name);
+    const stream = isOffered(name) ? this.#local.findHosted(name) : undefined;
     return stream && new SentStream(name, stream, this.#local);
   }
 
@@ -77,7 +82,7 @@ export class EdgeStreams {
   }
 
   #names(): readonly string[] {
-    return this.#local.names().filter((name) => !isFileStream(name));
+    return this.#local.names().filter(isOffered);
   }
 }
 

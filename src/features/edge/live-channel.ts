@@ -6,8 +6,11 @@
 import type { Access } from '../../cluster/access/api.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { type Outbox, receiveMessages, iterateOutbox } from './carry-messages.js';
-import { LiveLink, type LiveLinkParts, type LiveMessage } from './live-link.js';
-import type { EdgeMethods, LiveStart } from './edge-contract.js';
+import { LiveLink, type LiveLinkParts } from './live-link.js';
+import type { EdgeMethods, FromEdge, FromHub, LiveStart } from './edge-contract.js';
+import { OutboxReceiver } from './outbox/outbox-receiver.js';
+import { type OutboxParts, OutboxSender } from './outbox/outbox-sender.js';
+import type { FeatureHost } from '../../host/feature.js';
 import { ClusterError } from '../../base/errors.js';
 import { PushQueue } from '../../base/collections/push-queue.js';
 
@@ -20,45 +23,53 @@ const queuedMax = 10_000;
 /** Dependencies that both sides of a live link get from their node. */
 type LiveParts = Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'groupsOf' | 'quotas' | 'adaptRequest'>;
 
+type HubHost = FeatureHost<{ readonly access: Access }>;
+
 /** Runs the edge side of a live link until it ends. */
 export async function runLive(
   client: ServiceClient<EdgeMethods>,
-  parts: LiveParts,
+  { outboxParts, ...parts }: LiveParts & { readonly outboxParts: OutboxParts },
   signal: AbortSignal,
 ): Promise<void> {
-  const queue = new PushQueue<LiveMessage>();
+  const queue = new PushQueue<FromEdge>();
+  const hasCapacity = (): boolean => queue.size < queuedMax;
   let link: LiveLink | undefined;
+  let outbox: OutboxSender | undefined;
+  const start = ({ patterns, sendsReceipts }: LiveStart): void => {
+    const isInOutbox = (topic: string): boolean => outbox?.carries(topic) === true;
+    const started = new LiveLink({ ...parts, patterns, send: (one) => queue.push(one), hasCapacity, isInOutbox });
+    link = started;
+    outbox = new OutboxSender(outboxParts, {
+      publish: patterns.sent,
+      sendsReceipts: sendsReceipts === true,
+      send: (event, entry) => started.sendFromOutbox(event, entry),
+      // The outbox leaves half of the queue to the events that cannot wait.
+      hasCapacity: () => queue.size < queuedMax / 2,
+    });
+  };
   try {
     await receiveMessages(client.live(queue, { signal }), (message) => {
-      if (message.kind === 'start') {
-        const { patterns } = message;
-        const hasCapacity = (): boolean => queue.size < queuedMax;
-        link = new LiveLink({ ...parts, patterns, send: (one) => queue.push(one), hasCapacity });
-      } else link?.receive(message);
+      if (message.kind === 'start') start(message);
+      else if (message.kind === 'receipt' || message.kind === 'retry') outbox?.receive(message);
+      else link?.receive(message);
     });
   } finally {
+    outbox?.stop();
     link?.stop();
     queue.end();
   }
 }
 
 /** Runs the hub side of a live link. The permissions of the edge's account determine what crosses it. */
-export function serveLive(
-  messages: AsyncIterable<LiveMessage>,
-  parts: LiveParts,
-  access: Access,
-): AsyncIterable<LiveMessage | LiveStart> {
-  return iterateOutbox(() => openLive(messages, parts, access));
+export function serveLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, host: HubHost): AsyncIterable<FromHub> {
+  return iterateOutbox(() => openLive(messages, parts, host));
 }
 
-function openLive(
-  messages: AsyncIterable<LiveMessage>,
-  parts: LiveParts,
-  access: Access,
-): Outbox<LiveMessage | LiveStart> {
+function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, host: HubHost): Outbox<FromHub> {
+  const { access } = host.options;
   // The topic patterns on which the edge may publish, subscribe, respond to requests and send requests.
   const { publish, subscribe, answer: respond, request } = access.rightsOf(parts.edge);
-  const queue = new PushQueue<LiveMessage | LiveStart>();
+  const queue = new PushQueue<FromHub>();
   // Count the connection against the edge's quota. The callback closes it when the hub runs out of heap. It also clears
   // the queue: the error is delivered after the queued messages, and an edge that has stopped reading would never get
   // that far, so their memory would never be freed.
@@ -70,10 +81,17 @@ function openLive(
   // Patterns are from the point of view of one side: it forwards events on `sent` and requests on `asked`, and receives
   // them on `accepted` and `answered`. The message has the edge's view, and the `LiveLink` below gets the hub's, which
   // is the mirror image.
-  queue.push({ kind: 'start', patterns: { sent: publish, asked: request, accepted: subscribe, answered: respond } });
-  const link = new LiveLink({
+  const patterns = { sent: publish, asked: request, accepted: subscribe, answered: respond };
+  queue.push({ kind: 'start', patterns, sendsReceipts: true });
+  const principal = access.principalOf(parts.edge);
+  const link: LiveLink = new LiveLink({
     ...parts,
-    principal: access.principalOf(parts.edge),
+    principal,
+    outboxReceiver: new OutboxReceiver(host, {
+      edge: principal,
+      respond: (response) => queue.push(response),
+      drop: (topic, error) => link.drop(topic, error),
+    }),
     patterns: { sent: subscribe, asked: respond, accepted: publish, answered: request },
     send: (message) => queue.push(message),
     hasCapacity: () => queue.size < queuedMax,

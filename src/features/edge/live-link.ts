@@ -10,6 +10,7 @@ import type { AdaptRequest } from './api/hub-files.js';
 import {
   addRetainerHeader,
   addUserHeader,
+  isResourceGroup,
   viaHeader,
   withoutSystemHeaders,
 } from '../../cluster/access/system-names.js';
@@ -17,11 +18,13 @@ import type { EdgeQuotas } from './limits/edge-quotas.js';
 import { packedOption, type PackedPublishOptions } from '../../cluster/bus/publish-options.js';
 import { SharedEvent } from '../../cluster/bus/event.js';
 import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.js';
+import type { OutboxEntry } from './outbox/outbox-messages.js';
+import type { AdmittedEvent, OutboxReceiver } from './outbox/outbox-receiver.js';
 import { edgeMetrics } from './edge-metrics.js';
 
 /** A message of the protocol that carries events and requests over an edge link. */
 export type LiveMessage =
-  | ({ readonly kind: 'event' } & LiveEvent)
+  | ({ readonly kind: 'event'; readonly outbox?: OutboxEntry } & LiveEvent)
   | { readonly kind: 'request'; readonly id: number; readonly timeoutMs: number; readonly event: LiveEvent }
   | { readonly kind: 'answer'; readonly id: number; readonly value: unknown; readonly headers: LiveHeaders }
   | Refusal;
@@ -35,7 +38,8 @@ export interface LiveEvent {
   readonly headers: LiveHeaders;
   /**
    * The consumer groups that have a member on the sending side. A group must get each event only once, so its members
-   * on the other side are skipped.
+   * on the other side are skipped. That does not apply to rules and bridges, which are separate on each side even if
+   * their names are equal.
    */
   readonly groups: readonly string[];
 }
@@ -78,6 +82,10 @@ export interface LiveLinkParts {
   readonly quotas?: EdgeQuotas;
   /** Adapts requests from the hub before they are passed on. Set only on the edge side. */
   readonly adaptRequest?: AdaptRequest;
+  /** Whether the events of a topic cross through the edge's outbox instead. Set only on the edge side. */
+  readonly isInOutbox?: (topic: string) => boolean;
+  /** Publishes and acknowledges the events from the edge's outbox. Set only on the hub side. */
+  readonly outboxReceiver?: Pick<OutboxReceiver, 'receive'>;
   readonly groupsOf: (topic: string) => TopicGroups;
   readonly metrics: Metrics;
   readonly send: (message: LiveMessage) => void;
@@ -90,7 +98,8 @@ const requestTimeoutMaxMs = 60_000;
 
 /**
  * One side of the link that carries events and requests between an edge (a cluster at a remote site) and its hub (the
- * central cluster) while they are connected. It stores nothing: data that must survive an outage goes through streams.
+ * central cluster) while they are connected. It stores nothing: data that must survive an outage goes through streams,
+ * such as the edge's *outbox* of device messages, whose records cross this link too (`OutboxSender`).
  *
  * The link subscribes to its patterns on the local bus and forwards what matches. It republishes what it receives, with
  * the edge's name added to the `via` header. A message that already has this name there is never forwarded again, which
@@ -147,6 +156,23 @@ export class LiveLink {
     }
   }
 
+  /** Sends an event from the edge's outbox. Returns false, and sends nothing, if it has come from the hub. */
+  sendFromOutbox({ topic, value, headers }: BusEvent, outbox: OutboxEntry): boolean {
+    if (this.#hasCrossed(headers)) return false;
+    const { send, groupsOf } = this.#parts;
+    send({ kind: 'event', topic, value, headers, groups: groupsOf(topic).subscribing, outbox });
+    return true;
+  }
+
+  /** Reports an event from the other side that cannot be published. */
+  drop(topic: string, error: unknown): void {
+    this.#droppedCounter.add(1);
+    if (!this.#hasWarned) {
+      this.#parts.logger.warn('an event that came over an edge link could not be published', { topic, error });
+    }
+    this.#hasWarned = true;
+  }
+
   stop(): void {
     for (const subscription of this.#subscriptions) subscription.stop();
     const error = new ClusterError('link-lost', `edge ${this.#parts.edge} lost its hub during the request`);
@@ -157,7 +183,8 @@ export class LiveLink {
   #forwardEvent(event: BusEvent): void {
     const { topic, value, headers } = event;
     if (this.#hasCrossed(headers) || this.#parts.principal?.allows('receive', event) === false) return;
-    const { hasCapacity, send, groupsOf } = this.#parts;
+    const { hasCapacity, send, groupsOf, isInOutbox } = this.#parts;
+    if (isInOutbox?.(topic) === true) return;
     if (!hasCapacity()) return this.#droppedCounter.add(1);
     const message: LiveMessage = { kind: 'event', topic, value, headers, groups: groupsOf(topic).subscribing };
     send(withPackedPart(message, value, SharedEvent.findPacked(event)));
@@ -190,28 +217,35 @@ export class LiveLink {
     }
   }
 
-  #publish(event: LiveEvent): void {
+  #publish(event: Extract<LiveMessage, { kind: 'event' }>): void {
+    const { bus, outboxReceiver } = this.#parts;
+    if (event.outbox !== undefined && outboxReceiver !== undefined) {
+      return outboxReceiver.receive(event.outbox, event, () => this.#admit(event));
+    }
+    try {
+      const { topic, value, options } = this.#admit(event);
+      bus.publish(topic, value, options);
+    } catch (error) {
+      this.drop(event.topic, error);
+    }
+  }
+
+  /** Checks an event from the other side against permissions and quotas, and returns it as this side publishes it. */
+  #admit(event: LiveEvent): AdmittedEvent {
     const { topic, value, headers, groups } = event;
     const encodedValue = takePackedPart(event);
-    const { bus, logger, principal } = this.#parts;
-    try {
-      const normalizedTopic = normalizeTopic(topic);
-      principal?.require('edge-publish', normalizedTopic);
-      this.#parts.quotas?.takeMessage(value);
-      const viaHeaders = this.#withVia(headers);
-      const options: PackedPublishOptions = {
-        headers: principal === undefined ? viaHeaders : addRetainerHeader(viaHeaders, principal),
-        exceptGroups: groups,
-        [packedOption]: encodedValue,
-      };
-      bus.publish(this.#prefix + normalizedTopic, value, options);
-    } catch (error) {
-      this.#droppedCounter.add(1);
-      if (!this.#hasWarned) {
-        logger.warn('an event that came over an edge link could not be published', { topic, error });
-      }
-      this.#hasWarned = true;
-    }
+    const { principal, quotas } = this.#parts;
+    const normalizedTopic = normalizeTopic(topic);
+    principal?.require('edge-publish', normalizedTopic);
+    quotas?.takeMessage(value);
+    const viaHeaders = this.#withVia(headers);
+    const options: PackedPublishOptions = {
+      headers: principal === undefined ? viaHeaders : addRetainerHeader(viaHeaders, principal),
+      // The other side names its rules and bridges too if it has the release 0.3.0 or an earlier one.
+      exceptGroups: groups.some(isResourceGroup) ? groups.filter((group) => !isResourceGroup(group)) : groups,
+      [packedOption]: encodedValue,
+    };
+    return { topic: this.#prefix + normalizedTopic, value, options };
   }
 
   async #serveRequest(request: Extract<LiveMessage, { kind: 'request' }>): Promise<void> {

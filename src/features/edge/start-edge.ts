@@ -24,6 +24,9 @@ import { deflate } from '../../io/nodejs/deflate.js';
 import type { HubPort } from './hub-port.js';
 import type { SourcePaths } from './source-paths.js';
 import type { ResolvedEdgeOptions } from './options.js';
+import { edgeMetrics } from './edge-metrics.js';
+import type { OutboxParts } from './outbox/outbox-sender.js';
+import { replicationOptionOf } from '../../host/replication-factor.js';
 import { createGroupFinder } from './topic-groups.js';
 
 export interface EdgeDeps {
@@ -61,8 +64,18 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     random: random.fork('hub choice'),
     logger,
   });
+  const outboxParts: OutboxParts = {
+    node: host.name,
+    streams,
+    isReplicated: replicationOptionOf(host) !== undefined,
+    clock,
+    logger,
+    health: healthOf(host),
+    lost: edgeMetrics.lost.in(metrics),
+    progress: { log: undefined, sequence: 0 },
+  };
   const agent = new EdgeAgent({
-    dial: () => dialHub(host, options.name, { choice, port: deps.port, throttle }),
+    dial: () => dialHub(host, options.name, { choice, port: deps.port, throttle, outboxParts }),
     streams: new EdgeStreams(streams, local, holds, paths),
     storedPlan: plan,
     clock,
@@ -78,6 +91,13 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
   return agent;
 }
 
+interface DialParts {
+  readonly choice: HubChoice;
+  readonly port: HubPort;
+  readonly throttle: ByteThrottle | undefined;
+  readonly outboxParts: OutboxParts;
+}
+
 /**
  * Connects to a hub node, and enters this node in the election of the carrier: the one node of the edge that runs the
  * `channels` for events, calls and device states. The connection is closed when `choice` finds a reason to move to
@@ -86,11 +106,7 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
 async function dialHub(
   host: FeatureHost,
   name: string,
-  {
-    choice,
-    port,
-    throttle,
-  }: { readonly choice: HubChoice; readonly port: HubPort; readonly throttle: ByteThrottle | undefined },
+  { choice, port, throttle, outboxParts }: DialParts,
 ): Promise<HubConnection> {
   const { clock, logger, metrics } = host.environment;
   const { bus, rpc: services, streamTable: table } = host.clusterParts;
@@ -102,7 +118,8 @@ async function dialHub(
   const groupsOf = createGroupFinder(bus, clock);
   const adaptRequest: AdaptRequest = (topic, value) => hubAccessOf(host).adaptRequest?.(topic, value);
   const channels = [
-    (signal: AbortSignal) => runLive(client, { bus, logger, metrics, groupsOf, edge: name, adaptRequest }, signal),
+    (signal: AbortSignal) =>
+      runLive(client, { bus, logger, metrics, groupsOf, edge: name, adaptRequest, outboxParts }, signal),
     (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),
     (signal: AbortSignal) => sendStatesToHub((states) => client.devices(states, { signal }), host, services, signal),
   ];

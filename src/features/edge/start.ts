@@ -9,7 +9,7 @@ import { SourceFollowers } from './collections.js';
 import type { EdgeAgent } from './edge-agent.js';
 import { edgeContract, edgeOffersContract } from './edge-contract.js';
 import { edgeHandlers } from './edge-service.js';
-import { InitialHolds, StoredPlan } from './edge-streams.js';
+import { InitialHolds, isOffered, StoredPlan } from './edge-streams.js';
 import { HubPort } from './hub-port.js';
 import type { ResolvedEdgeOptions } from './options.js';
 import { closeSilentLinks } from './silent-links.js';
@@ -52,7 +52,7 @@ function createStreamsExtension(host: EdgeHost, getStreams: () => NodeStreams): 
   let agent: EdgeAgent | undefined;
   return {
     edge: options.edge?.name,
-    hold: retentionHolds && ((log) => retentionHolds.add(log)),
+    hold: retentionHolds && ((log, stream) => (isOffered(stream) ? retentionHolds.add(log) : undefined)),
     checkSources: (stream, definition) => cycleCheck.check(stream, definition),
     start: (codec) => {
       const streams = getStreams();

@@ -3,6 +3,7 @@
  * published event therefore carries a header that counts its hops: the rules that it has passed through.
  */
 import { ClusterError } from '../../base/errors.js';
+import { receivedHeader } from '../../cluster/access/system-names.js';
 import { orderHeader } from '../devices/api/machine/report-order.js';
 import type { RuleMessage } from './api.js';
 
@@ -28,7 +29,9 @@ export function countHop(message: RuleMessage, topic: string): Readonly<Record<s
   }
   // This loop is several times faster than an object spread with a new field.
   const next: Record<string, string> = {};
-  for (const name in headers) if (name !== idHeader && name !== orderHeader) next[name] = headers[name] ?? '';
+  for (const name in headers) {
+    if (name !== idHeader && name !== orderHeader && name !== receivedHeader) next[name] = headers[name] ?? '';
+  }
   next[hopsHeader] = String(hops);
   if (id !== undefined) next[idHeader] = id;
   return next;

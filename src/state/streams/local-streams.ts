@@ -185,7 +185,7 @@ export class LocalStreams implements StreamHost {
   /** Serves a replicated stream as its leader, until `unhost`. */
   async host(name: string, definition: StreamDefinition, storage: ReplicatedStorage): Promise<HostedStream> {
     // On an edge, protect the records that the hub does not have yet, before retention can delete them.
-    this.#parts.protectUnsentRecords?.(storage.log);
+    this.#parts.protectUnsentRecords?.(storage.log, name);
     const leader = new StreamLeader(name, definition, storage, this.leaderParts);
     return leader.openThen(async () => {
       const sinceMs = storage.stoppedMs ?? (await findLastTime(storage.localLog));
@@ -590,7 +590,7 @@ export class LocalStreams implements StreamHost {
     await previousLog?.close();
     const log = await this.#parts.logs.open(logName(name), toLogOptions(definition, this.#parts.sinks !== undefined));
     reportMissingFiles(log, name, this.#parts.concerns);
-    this.#parts.protectUnsentRecords?.(log);
+    this.#parts.protectUnsentRecords?.(log, name);
     const leader = new StreamLeader(name, definition, log, this.leaderParts);
     const stream = await openStream(leader, this.#parts, {
       stoppedMs,

@@ -45,7 +45,7 @@ export interface LocalStreamsParts {
    * At an edge: protects the records that the hub may still need. Called for each log before anything is deleted from
    * it.
    */
-  readonly protectUnsentRecords?: (log: Log) => void;
+  readonly protectUnsentRecords?: (log: Log, stream: string) => void;
   /**
    * Returns the leader of a stream, or `undefined` for an unknown stream. Throws `unavailable` while the leader is
    * offline.

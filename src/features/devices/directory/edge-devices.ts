@@ -1,5 +1,5 @@
 import { commandTopic } from '../api/device-topic.js';
-import { viaHeader } from '../../../cluster/access/system-names.js';
+import { findReceivedMs, viaHeader } from '../../../cluster/access/system-names.js';
 import type { Holding } from '../../../cluster/access/usage.js';
 import { after, type CancelTimer } from '../../../base/clock.js';
 import { ClusterError, readField } from '../../../base/errors.js';
@@ -245,7 +245,7 @@ export class EdgeDevices {
     const order = this.#localDevices.nextOrder(this.#localDevices.find(name), ownMs);
     this.#localDevices.outbox.addReport(name, {
       properties: good,
-      timeMs: Math.min(ownMs ?? nowMs, nowMs),
+      timeMs: Math.min(ownMs ?? findReceivedMs(event) ?? nowMs, nowMs),
       isPartial,
       order,
     });

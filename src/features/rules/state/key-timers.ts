@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { quotaRetryMs } from '../../../expression/budget.js';
 import type { KeyQueue } from '../scheduling/key-queue.js';
 import { keyCostBytes } from '../scheduling/node-turn.js';
@@ -25,6 +26,10 @@ export const timerGraceMs = 100;
  * budget that all rules share.
  */
 const yieldMsMax = 100;
+/** How long the timers of a key wait for the next event from the backlog of an edge. */
+const delayedWaitMsMax = 30_000;
+/** Number of keys whose timers can wait for delayed events. Beyond it, the earliest ones stop waiting. */
+const delayedKeysMax = 100_000;
 
 /**
  * Fires the timers of a stateful rule, such as the end of a window or the time after which a device counts as silent.
@@ -40,6 +45,8 @@ export class KeyTimers {
   #waitingSinceMs = Infinity;
   /** True if the last call of `fireDue` used up its byte limit. */
   #isBehind = false;
+  /** The time until which the timers of each key wait for delayed events. Created for the first such event. */
+  #delayedUntilMs: BoundedMap<string, number> | undefined;
 
   constructor(deps: KeyTimersDeps) {
     this.#deps = deps;
@@ -51,6 +58,16 @@ export class KeyTimers {
    */
   get nextMs(): number {
     return this.#isBehind ? Infinity : this.#findDueMs();
+  }
+
+  /**
+   * Holds the timers of a key that has got an event from the past, `eventMs`. They may be overdue by the clock, while an
+   * event that cancels them is still on its way. That event fires those that were due before it. A backlog is sent
+   * faster than it was recorded, so the wait need not be longer than the delay.
+   */
+  awaitDelayedEvents(key: string, eventMs: number, nowMs: number): void {
+    this.#delayedUntilMs ??= new BoundedMap(delayedKeysMax);
+    this.#delayedUntilMs.set(key, nowMs + Math.min(nowMs - eventMs, delayedWaitMsMax));
   }
 
   /** Fires the timers that are due at `nowMs`, until about `bytesMax` of records are read. Returns the bytes read. */
@@ -84,6 +101,12 @@ export class KeyTimers {
       return void store.wakes.add(key, nowMs + timerGraceMs / 2);
     }
     if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
+    const delayedUntilMs = this.#delayedUntilMs?.get(key) ?? 0;
+    // The second condition keeps a clock that was set back from prolonging the wait.
+    if (nowMs < delayedUntilMs && delayedUntilMs - nowMs <= delayedWaitMsMax) {
+      return void store.wakes.add(key, delayedUntilMs);
+    }
+    this.#delayedUntilMs?.delete(key);
     const waitMs = this.#findWaitMs(nowMs, mayYield);
     if (waitMs > 0) return void store.wakes.add(key, nowMs + waitMs);
     const state = store.find(slot, key);

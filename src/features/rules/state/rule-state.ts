@@ -3,14 +3,16 @@
  * grouped into *slots*, and *placement* assigns each slot to an owner node and replicates its records. An *output* is
  * what the rule passes to its actions, such as a raised alarm.
  *
- * Besides processing events, this file deals with four special cases:
+ * Besides processing events, this file deals with five special cases:
  * - A report may arrive after a newer one, and must not undo its effect. The rule therefore tracks the *position* of
  *   each key's newest report, in the order of its device's reports.
  * - Many events change nothing. A *change query* is a read-only check for that, which saves their write.
  * - While the rule is stuck, acknowledged reports wait in a stream, its *backlog*. They keep their original times.
+ * - Reports that have waited at an edge count at the time when the edge received them.
  * - A rule that has just started gets a *backfill* (`PresentState`) with the conditions that already hold.
  */
 import { tenantTurnsOf } from '../../../cluster/bus/tenant-turns.js';
+import { findReceivedMs } from '../../../cluster/access/system-names.js';
 import { must } from '../../../base/assert.js';
 import type { Clock } from '../../../base/clock.js';
 import { ClusterError, readField } from '../../../base/errors.js';
@@ -233,7 +235,10 @@ export class RuleState {
    * Processes an event that reached the rule at `takenMs`. For an event with an id, the caller MUST have called
    * `checkCapacity`. Returns false for a report that was skipped in favor of a newer one.
    */
-  take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): boolean {
+  take(slot: OwnedSlot, forwarded: ForwardedEvent): boolean {
+    const { key, event, id } = forwarded;
+    const takenMs = Math.min(forwarded.takenMs, findReceivedMs(event) ?? Infinity);
+    if (takenMs < forwarded.takenMs) this.#timers.awaitDelayedEvents(key, takenMs, this.time.now());
     const { store } = this;
     const { monitor, scheduler } = this.#deps;
     if (this.isDeferredToBackfill?.(event) === true) {
@@ -381,7 +386,8 @@ export class RuleState {
     const { store } = this;
     const { scheduler } = this.#deps;
     const slot = this.mayQuery && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
-    if (slot === undefined) return null;
+    // A query evaluates an event at the present time, which is wrong for one that has waited at an edge.
+    if (slot === undefined || findReceivedMs(event) !== undefined) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.maySkipUseTimeWrite(state, nowMs)) return null;
     this.#restorePosition(slot, state);

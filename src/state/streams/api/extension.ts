@@ -15,7 +15,7 @@ export interface StreamsExtension {
   /**
    * Protects the untransferred records of a log. Called for each log that opens, before retention can delete from it.
    */
-  readonly hold: ((log: Log) => void) | undefined;
+  readonly hold: ((log: Log, stream: string) => void) | undefined;
   /**
    * Rejects if the `sources` of the definition, the streams that it collects, would send the stream's own records back
    * to it.

@@ -1,0 +1,30 @@
+/**
+ * The part of the live link's protocol by which a hub acknowledges the device messages in the outbox of an edge.
+ *
+ * The edge sends them in order, with many in flight. The hub responds with receipts, each of which covers all earlier
+ * messages too. If it cannot accept one now, it requests a retry and ignores the rest of that *attempt*. The edge then
+ * begins a new attempt after its last receipt, so no message overtakes another.
+ */
+
+/** Accompanies an event from the outbox. A hub of 0.3.0 or earlier ignores it, and sends no receipt. */
+export interface OutboxEntry {
+  /** The edge's node that sends the event. */
+  readonly node: string;
+  readonly attempt: number;
+  /**
+   * The position and time of the record. Only both together identify it, because a log that has lost its last records
+   * uses their sequences again.
+   */
+  readonly sequence: number;
+  readonly timeMs: number;
+  /** How long ago the edge received the event. Unlike a time, an age does not need the clocks of both sides to agree. */
+  readonly ageMs: number;
+}
+
+/** A response of the hub to events from the outbox. */
+export type OutboxResponse =
+  | { readonly kind: 'receipt'; readonly attempt: number; readonly sequence: number }
+  | { readonly kind: 'retry'; readonly attempt: number; readonly reason: string };
+
+/** An edge waits for a receipt while this many events, or events of this heap size, are in flight. */
+export const outboxWindow = { eventsMax: 1000, bytesMax: 4 * 1024 * 1024 } as const;

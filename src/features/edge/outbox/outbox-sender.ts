@@ -1,0 +1,247 @@
+import type { CancelTimer, Clock } from '../../../base/clock.js';
+import { errorText } from '../../../base/errors.js';
+import { toHeapBytes } from '../../../base/heap-bytes.js';
+import { LimitedLog } from '../../../base/limited-log.js';
+import { Listeners } from '../../../base/listeners.js';
+import type { Logger } from '../../../base/logger.js';
+import { findEpochMs } from '../../../base/time/epoch.js';
+import { every } from '../../../base/time/every.js';
+import { sleep, waitFor } from '../../../base/time/waiting.js';
+import { matchesPattern, topicToSegments } from '../../../base/topic.js';
+import { findReceivedMs, outboxStream } from '../../../cluster/access/system-names.js';
+import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
+import type { NodeHealth } from '../../../host/node-health.js';
+import type { Counter } from '../../../io/metrics/api.js';
+import type { StreamEvent, StreamGap, StreamSettings } from '../../../state/streams/api.js';
+import type { NodeStreams } from '../../../state/streams/api/engine.js';
+import { type OutboxEntry, type OutboxResponse, outboxWindow } from './outbox-messages.js';
+import { toOutboxTopics } from './outbox-topics.js';
+
+/** The dependencies that stay the same for all connections of an edge's node. */
+export interface OutboxParts {
+  readonly node: string;
+  readonly streams: NodeStreams;
+  /** Whether the acknowledgement of a report waits for the streams that record it (the node option `copies`). */
+  readonly isReplicated: boolean;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly health: NodeHealth;
+  readonly lost: Counter;
+  /** The last receipt, which may be newer than the stored position. The next connection continues from there. */
+  readonly progress: { log: string | undefined; sequence: number };
+}
+
+/** The connection on which an `OutboxSender` sends. */
+export interface OutboxLink {
+  /** The topic patterns that the edge's account may publish at the hub. */
+  readonly publish: readonly string[];
+  /** False for a hub of 0.3.0 or earlier. An event then counts as delivered when it is sent. */
+  readonly sendsReceipts: boolean;
+  /** Returns false if the event must not be sent, because it has come from the hub. */
+  readonly send: (event: StreamEvent, entry: OutboxEntry) => boolean;
+  readonly hasCapacity: () => boolean;
+}
+
+/** The consumer whose position is the first record that the hub does not have. */
+const consumer = 'hub';
+/** Size of the outbox at which its oldest records are deleted. */
+const outboxBytesMax = 1024 * 1024 * 1024;
+/** Interval at which the position is stored, and the pause between attempts. */
+const periodMs = 1000;
+
+/**
+ * Sends the outbox of an edge to its hub, for the duration of one live link.
+ *
+ * The outbox is a stream that records the reports and events of devices, as far as the edge may publish them at the
+ * hub. It exists from the first contact with a hub that sends receipts. The live link leaves these topics to this
+ * class, so the hub gets them once and in order, whether or not the line was up when they arrived.
+ *
+ * While the stream cannot record, because its node is down or its disk is full, the live link forwards them directly.
+ */
+export class OutboxSender {
+  readonly #parts: OutboxParts;
+  readonly #link: OutboxLink;
+  readonly #log: LimitedLog;
+  /** The patterns that the stream records, or will record as soon as it is defined. */
+  readonly #topics: readonly string[];
+  readonly #responses = new Listeners<undefined>();
+  readonly #cancelTicks: CancelTimer | undefined;
+  /** The events of this attempt that have no receipt yet, oldest first. */
+  #inFlight: { readonly sequence: number; readonly bytes: number }[] = [];
+  #inFlightBytes = 0;
+  #attempt = 0;
+  #reading = new AbortController();
+  /** The last record of this attempt that was sent or skipped. */
+  #readSequence = 0;
+  /** Records that only mark a period without recording, and lie beyond `#readSequence`. */
+  readonly #markers = new Set<number>();
+  /** The last sequence that the stream's consumer has acknowledged. */
+  #storedSequence = 0;
+  #isRecording = true;
+  #isStopped = false;
+
+  constructor(parts: OutboxParts, link: OutboxLink) {
+    this.#parts = parts;
+    this.#link = link;
+    this.#log = new LimitedLog(parts.logger, parts.clock);
+    const exists = parts.streams.definitionOf(outboxStream) !== undefined;
+    this.#topics = exists || link.sendsReceipts ? toOutboxTopics(link.publish) : [];
+    if (!exists && this.#topics.length === 0) return;
+    this.#cancelTicks = every(parts.clock, periodMs, () => void this.#tick());
+    void this.#run();
+  }
+
+  /** Whether the events of a topic reach the hub through the outbox. */
+  carries(topic: string): boolean {
+    if (!this.#isRecording || !topic.startsWith('/device/')) return false;
+    if (this.#parts.streams.parts.directory.find(outboxStream)?.present === false) return false;
+    const segments = topicToSegments(topic);
+    for (const pattern of this.#topics) if (matchesPattern(pattern, segments)) return true;
+    return false;
+  }
+
+  receive(response: OutboxResponse): void {
+    if (response.attempt !== this.#attempt) return;
+    if (response.kind === 'receipt') return this.#confirm(response.sequence);
+    this.#log.warn('the hub does not accept device messages now; they are sent again', { reason: response.reason });
+    this.#endAttempt();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelTicks?.();
+    this.#endAttempt();
+    if (this.#cancelTicks !== undefined) void this.#tick();
+  }
+
+  #endAttempt(): void {
+    this.#reading.abort();
+    this.#responses.tell(undefined);
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isStopped) {
+      this.#reading = new AbortController();
+      const { signal } = this.#reading;
+      try {
+        await this.#define();
+        await this.#send(signal);
+      } catch (error) {
+        if (signal.aborted) this.#parts.logger.debug('an attempt to send the outbox has ended', { error });
+        else this.#log.warn('the outbox of this edge cannot be read now', { reason: errorText(error) });
+      }
+      await sleep(this.#parts.clock, periodMs);
+    }
+  }
+
+  /** Creates the stream, or adapts its topics to the account. Other settings that an operator has changed stay. */
+  async #define(): Promise<void> {
+    const { streams, isReplicated } = this.#parts;
+    const [existing, topics] = [streams.definitionOf(outboxStream), this.#topics];
+    const initial: StreamSettings = {
+      retention: { untilAcknowledged: true, bytes: outboxBytesMax },
+      // Without replication no acknowledgement waits for the stream, so a sync for each report would only wear the disk.
+      ...(!isReplicated && { sync: 'interval' }),
+    };
+    try {
+      if (existing === undefined) await streams.defineIfAbsent(outboxStream, { ...initial, topics });
+      else if ((existing.topics ?? []).join() !== topics.join()) {
+        await streams.update(outboxStream, { ...existing, topics });
+      }
+    } catch (error) {
+      this.#isRecording = false;
+      throw error;
+    }
+  }
+
+  async #send(signal: AbortSignal): Promise<void> {
+    const { streams, clock, progress } = this.#parts;
+    const { id, next = 1, consumers = [] } = await streams.hostOf(outboxStream).sourceInfo(outboxStream);
+    const stream = await streams.open(outboxStream);
+    if (signal.aborted) return;
+    this.#storedSequence = (consumers.find(({ name }) => name === consumer)?.position ?? 1) - 1;
+    const isKnown = progress.log === id && progress.sequence < next;
+    progress.sequence = Math.max(this.#storedSequence, isKnown ? progress.sequence : 0);
+    progress.log = id;
+    [this.#inFlight, this.#inFlightBytes, this.#readSequence] = [[], 0, progress.sequence];
+    this.#markers.clear();
+    this.#attempt += 1;
+    const from = { sequence: progress.sequence + 1 };
+    for await (const event of stream.read({ from, signal, onGap: (gap) => this.#onGap(gap) })) {
+      while (!signal.aborted && this.#isWindowFull()) {
+        // A hub that sends no receipts never wakes this loop, so it polls too.
+        await waitFor(clock, 100, (wake) => this.#responses.add(wake));
+      }
+      if (signal.aborted) return;
+      this.#sendEvent(event);
+    }
+  }
+
+  #isWindowFull(): boolean {
+    const { eventsMax, bytesMax } = outboxWindow;
+    return this.#inFlight.length >= eventsMax || this.#inFlightBytes >= bytesMax || !this.#link.hasCapacity();
+  }
+
+  #sendEvent(event: StreamEvent): void {
+    const { node, clock } = this.#parts;
+    const { sequence, timeMs } = event;
+    const receivedMs = findReceivedMs(event) ?? timeMs;
+    // The age is unknown if the clock was not set yet, as after the start of a computer without a battery.
+    const ageMs = findEpochMs(receivedMs) === receivedMs ? Math.max(0, Math.round(clock.wallMs() - receivedMs)) : 0;
+    const isSent = this.#link.send(event, { node, attempt: this.#attempt, sequence, timeMs, ageMs });
+    if (isSent && this.#link.sendsReceipts) {
+      const bytes = toHeapBytes(event.value);
+      this.#inFlight.push({ sequence, bytes });
+      this.#inFlightBytes += bytes;
+    }
+    this.#advance(sequence);
+  }
+
+  #advance(sequence: number): void {
+    this.#readSequence = sequence;
+    while (this.#markers.delete(this.#readSequence + 1)) this.#readSequence += 1;
+    if (this.#inFlight.length === 0) this.#parts.progress.sequence = this.#readSequence;
+  }
+
+  #confirm(sequence: number): void {
+    const firstOpen = this.#inFlight.findIndex((one) => one.sequence > sequence);
+    for (const { bytes } of this.#inFlight.splice(0, firstOpen < 0 ? Infinity : firstOpen)) {
+      this.#inFlightBytes -= bytes;
+    }
+    this.#parts.progress.sequence = this.#inFlight.length === 0 ? this.#readSequence : sequence;
+    this.#responses.tell(undefined);
+  }
+
+  #onGap({ from, to, reason }: StreamGap): void {
+    if (reason === 'not-recorded') {
+      this.#markers.add(from);
+      return this.#advance(this.#readSequence);
+    }
+    if (reason === 'merged') return;
+    this.#parts.lost.add(to - from);
+    this.#parts.health.raise({
+      check: 'edge',
+      kind: 'lost',
+      subject: 'device messages for the hub',
+      message: `${to - from} messages were ${reason} before the hub had them.`,
+      remedy: `Check the disk of this edge, and the retention of the stream ${outboxStream}.`,
+    });
+  }
+
+  /** Stores the position, and checks whether the stream records. */
+  async #tick(): Promise<void> {
+    const { streams, progress, logger } = this.#parts;
+    const { sequence, log } = progress;
+    try {
+      const leader = streams.hostOf(outboxStream);
+      const { id, failingSinceMs, definition } = await leader.sourceInfo(outboxStream, singleAttempt);
+      this.#isRecording = failingSinceMs === undefined && (definition.topics ?? []).join() === this.#topics.join();
+      if (id !== log || sequence <= this.#storedSequence) return;
+      await leader.acknowledge({ stream: outboxStream, consumer, settings: {} }, sequence, singleAttempt);
+      this.#storedSequence = sequence;
+    } catch (error) {
+      // The next period stores the position. Until then, a restart only repeats some events.
+      logger.debug('the position of the outbox is not stored', { error });
+    }
+  }
+}

@@ -1,0 +1,156 @@
+import assert from 'node:assert/strict';
+import { readField } from '../../../../src/base/errors.js';
+import { outboxStream } from '../../../../src/cluster/access/system-names.js';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
+import { healthOf } from '../../../../src/host/node-health.js';
+import type { ClusterNode } from '../../../../src/node/cluster-node.js';
+import { EdgeSite, leakRule } from '../edge-site.js';
+
+const reports = '/device/leak/*/message/property/report';
+const stream = `{ kind: stream, name: all, topics: ["${reports}"] }`;
+const numberOf = (report: unknown): unknown => readField(readField(report, 'properties'), 'n');
+const upTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
+
+function collectNumbers({ bus }: ClusterNode, group?: string): unknown[] {
+  const numbers: unknown[] = [];
+  bus.subscribe(
+    reports,
+    ({ value }) => void numbers.push(numberOf(value)),
+    group === undefined ? {} : { group: { name: group } },
+  );
+  return numbers;
+}
+
+function collectChanges({ bus }: ClusterNode): Alarm[] {
+  const changes: Alarm[] = [];
+  bus.subscribe<Alarm>('/alarm/leak/*', ({ value }) => void changes.push(value));
+  return changes;
+}
+
+async function readNumbers(site: EdgeSite): Promise<readonly unknown[]> {
+  return (await site.values('hub', 'all')).filter((value) => typeof value === 'object').map(numberOf);
+}
+
+for (const [mode, node] of [
+  ['without replication', {}],
+  ['with replication', { copies: 1 }],
+] as const) {
+  describe(`the reports of an edge ${mode} @slow`, () => {
+    let site: EdgeSite;
+    beforeEach(async () => {
+      site = new EdgeSite({ account: { publish: ['/device/**'] }, hubNode: node, edgeNode: node });
+      await site.start();
+    });
+    afterEach(() => site.stop());
+
+    it('reach a rule of the hub although the edge has one of that name, but only one member of a group', async () => {
+      for (const side of ['hub', 'edge'] as const) await site.apply(side, leakRule());
+      const [changes, atHub, atEdge] = [
+        collectChanges(site.hub),
+        collectNumbers(site.hub, 'billing'),
+        collectNumbers(site.edge, 'billing'),
+      ];
+      await site.cluster.pass(40_000);
+      await site.report('leak/k1', { wet: true, n: 0 }, 1000);
+      assert.deepEqual([changes.map(({ key }) => key), atHub, atEdge], [['k1'], [], [0]]);
+    });
+
+    it('raise and clear the alarms of the hub with their true times after a cut', async () => {
+      await site.apply('hub', leakRule('raise: value.properties.wet, for: 20s'));
+      const changes = collectChanges(site.hub);
+      await site.report('leak/ended', { wet: true }, 40_000);
+      await site.cut();
+      const startMs = site.nowMs;
+      await site.report('leak/ended', { wet: false });
+      for (const id of ['lasting', 'inside', 'short']) await site.report(`leak/${id}`, { wet: true });
+      // More reports than fit into one window lie between the start of the short leak and its end.
+      for (const n of upTo(1200)) await site.report('other/o', { n });
+      const shortEndMs = site.nowMs;
+      assert.ok(shortEndMs - startMs < 19_000);
+      await site.report('leak/short', { wet: false }, startMs + 60_000 - site.nowMs);
+      await site.report('leak/inside', { wet: false }, 120_000);
+      await site.mend(60_000);
+      const timeline = changes
+        .slice(1)
+        .map(({ key, change, atMs }) => `${key} ${change} ${Math.round((atMs - startMs) / 1000) + 0}`);
+      assert.deepEqual(timeline.toSorted(), [
+        'ended cleared 0',
+        'inside cleared 60',
+        'inside raised 20',
+        'lasting raised 20',
+      ]);
+    });
+
+    it('arrive in order through cuts, a stop of the hub and a crash of the edge', async () => {
+      await site.apply('hub', stream);
+      let count = 0;
+      const send = async (): Promise<void> => {
+        for (const _ of upTo(5)) await site.report('leak/k1', { n: count++ }, 300);
+      };
+      await send();
+      // The receipt for this report is lost.
+      site.hub.bus.subscribe(reports, () => site.cluster.network.faults.isolate('edge'));
+      await send();
+      await site.cluster.pass(45_000);
+      await site.settle(site.cluster.stop('hub'), 60_000);
+      await send();
+      await site.cluster.pass(2000);
+      site.cluster.kill('edge', 'reset');
+      await site.startEdge();
+      await send();
+      site.cluster.network.faults.heal();
+      await site.startHub();
+      await site.cluster.pass(30_000);
+      assert.deepEqual([...new Set(await readNumbers(site))], upTo(count));
+      assert.equal((await site.settle(site.hub.devices.read('leak/k1'))).properties['n'], count - 1);
+      assert.equal((await site.info('edge', outboxStream)).consumers?.[0]?.pending, 0);
+    });
+
+    it('are not repeated when only their receipt was lost', async () => {
+      await site.apply('hub', stream);
+      const numbers = collectNumbers(site.hub);
+      const cutter = site.hub.bus.subscribe(reports, () => site.cluster.network.faults.isolate('edge'));
+      await site.report('leak/k1', { n: 0 }, 45_000);
+      cutter.stop();
+      await site.report('leak/k1', { n: 1 });
+      await site.mend();
+      assert.deepEqual([numbers, await readNumbers(site)], [upTo(2), upTo(2)]);
+    });
+  });
+}
+
+describe('the outbox of an edge @slow', () => {
+  it('waits for the rate that the quota of the account allows', async () => {
+    const site = new EdgeSite({ account: { quotas: { messagesPerSecondMax: 10 } } });
+    await site.start();
+    const numbers = collectNumbers(site.hub);
+    await site.cut();
+    for (const n of upTo(100)) await site.report('leak/k1', { n });
+    await site.mend(60_000);
+    assert.deepEqual(numbers, upTo(100));
+  });
+
+  it('skips the reports that the account may not publish', async () => {
+    const site = new EdgeSite({ account: { devices: ['leak/k1'] } });
+    await site.start();
+    const numbers = collectNumbers(site.hub);
+    for (const n of upTo(4)) await site.report(`leak/k${n % 2}`, { n }, 1000);
+    assert.deepEqual(numbers, [1, 3]);
+  });
+
+  it('warns when its limit has cost reports', async () => {
+    const site = new EdgeSite();
+    await site.start();
+    const { definition } = await site.info('edge', outboxStream);
+    await site.settle(site.edge.streams.update(outboxStream, { ...definition, retention: { events: 2 } }));
+    const numbers = collectNumbers(site.hub);
+    await site.cut();
+    for (const n of upTo(5)) await site.report('leak/k1', { n }, 5000);
+    await site.mend();
+    const warnings = healthOf(site.edge).findings();
+    assert.deepEqual(
+      [numbers, warnings.map(({ message }) => message)],
+      [[3, 4], ['3 messages were removed before the hub had them.']],
+    );
+  });
+});
