@@ -149,6 +149,13 @@ groups:
           severity: warning
         annotations:
           summary: The edge cannot reach its hub, and fills its disk.
+      - alert: ScalebusEdgeLost
+        expr: max by (edge) (scalebus_edge_missing) == 1
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: An edge has been away for longer than its awayMax. Check the site and its line, and see scalebus edge ls.
       - alert: ScalebusMqttLoginsWait
         expr: scalebus_mqtt_login_wait_seconds > 1
         for: 5m

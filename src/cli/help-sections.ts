@@ -11,7 +11,7 @@ export const commandSections: Sections = {
   'Rules and alarms:': 'rule alarm receiver',
   'Configuration:': 'apply diff get delete status history rollback check schema import',
   'Accounts:': 'login logout account password token tenant',
-  'Cluster operations:': 'members top log drain lose backup restore bench',
+  'Cluster operations:': 'members edge top log drain lose backup restore bench',
 };
 
 /** The sections of `scalebus node --help`. */

@@ -208,7 +208,8 @@ function checkTls(tls: unknown): void {
  */
 function findEdge(edge: unknown, isEdge: boolean): unknown {
   if (readField(edge, 'hub') === undefined) {
-    if (!isEdge && readField(edge, 'bytesPerSecond') === undefined) return undefined;
+    const hasSettings = ['bytesPerSecond', 'awayMax', 'awayMaxMs'].some((name) => readField(edge, name) !== undefined);
+    if (!isEdge && !hasSettings) return undefined;
     throw new ClusterError('invalid-options', 'an edge needs its hub: give --hub HOST:PORT');
   }
   if (readField(edge, 'key') !== undefined) return edge;

@@ -3,6 +3,7 @@ import type { operations as consoleList } from '../../src/console/operations.js'
 import type { operations as bridgesList } from '../../src/features/bridges/operations.js';
 import type { operations as brokerList } from '../../src/features/broker/operations.js';
 import type { operations as devicesList } from '../../src/features/devices/operations.js';
+import type { operations as edgeList } from '../../src/features/edge/operations.js';
 import type { operations as filesList } from '../../src/features/files/operations.js';
 import type { operations as historyList } from '../../src/features/history/operations.js';
 import type { operations as jobsList } from '../../src/features/jobs/operations.js';
@@ -22,6 +23,7 @@ export type KnownOperation =
   | (typeof bridgesList)[number]
   | (typeof brokerList)[number]
   | (typeof devicesList)[number]
+  | (typeof edgeList)[number]
   | (typeof filesList)[number]
   | (typeof historyList)[number]
   | (typeof jobsList)[number]

@@ -60,7 +60,7 @@ export function Value({ of, isText = false, onOpen }: { of: unknown; isText?: bo
 const tones: Readonly<Record<string, RegExp>> = {
   good: /^(ok|alive|online|connected|ready|done|yes|leader|active|running|up|available|out|created|sent)$/,
   warn: /^(suspect|suspended|removing|silent|maybe|paused|starting|connecting|recovering|backup|slow|minor|warning|retried|changed|unreadable)$/,
-  bad: /^(failed|failing|not ready|no answer|missing|down|away|unreachable|critical|major|unauthorized|refused|deleted|disabled|stopped)$/,
+  bad: /^(failed|failing|not ready|no answer|missing|down|away|lost|unreachable|critical|major|unauthorized|refused|deleted|disabled|stopped)$/,
 };
 
 /** Shows a state as a coloured word. The colour adds no information beyond the word. */

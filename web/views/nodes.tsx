@@ -7,6 +7,7 @@ import { Badge, Bar, Card, Code, Figures, Link, Losses, Show } from '../ui/basic
 import { Chart } from '../ui/chart.js';
 import { Problems } from '../ui/problems.js';
 import { Table, type Column } from '../ui/table.js';
+import { Edges } from './edges.js';
 import { NodeChecks } from './node.js';
 
 /** The Nodes page: current problems, the load of each node, and how each node sees the membership. */
@@ -30,6 +31,7 @@ export function Nodes({ cluster, session }: ViewProps): VNode {
             ]}
           />
           <NodeTable cluster={data} />
+          {session.modules.includes('edges') && <Edges />}
           <div class="columns">
             <Chart title="Published" note="Events per second" points={data.published} isFromZero />
             <Chart title="Between nodes" note="Copies per second" points={data.sent} isFromZero />

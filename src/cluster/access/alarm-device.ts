@@ -13,6 +13,7 @@ export interface AlarmNames {
   readonly value?: unknown;
   readonly device?: unknown;
   readonly tenant?: unknown;
+  readonly edge?: unknown;
 }
 
 /**
@@ -20,7 +21,9 @@ export interface AlarmNames {
  * if any. The first of these applies: the device that its value names (as a device report does), its `device` field,
  * its key. The tenant is the one in the field `tenant`, or else that of the rule.
  */
-export function alarmToDevice({ rule, key, value, device: deviceField, tenant }: AlarmNames): string {
+export function alarmToDevice({ rule, key, value, device: deviceField, tenant, edge }: AlarmNames): string {
+  // The value of an edge's alarm has the device's name at the edge, and only the field has its name at the hub.
+  if (typeof edge === 'string' && typeof deviceField === 'string') return deviceField;
   const device = findValueDevice(value) ?? (typeof deviceField === 'string' ? deviceField : key);
   if (typeof tenant !== 'string') return toClusterName(findTenant(rule), device);
   return toClusterName(tenant, findOwnName(tenant, device) ?? device);

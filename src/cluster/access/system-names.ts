@@ -23,7 +23,7 @@ export function isSystemTopic(topic: string): boolean {
 }
 
 /**
- * Checks whether a topic carries the status events that nodes publish about a device or MQTT client, also inside a
+ * Checks whether a topic carries the status events that nodes publish about a device, an edge or an MQTT client, also inside a
  * tenant. Other nodes act on these events, so no login may publish them. Only the link of an edge forwards those of
  * another cluster, and it marks them with `viaHeader`.
  */
@@ -37,7 +37,7 @@ export function createStatusEventRefusal(): ClusterError {
 }
 
 const statusTopicPattern =
-  /^(?:\/\$tenant\/[^/]+)?\/(?:mqtt-client\/|device-state\/|device\/[^/]+\/[^/]+\/(?:online|offline|(?:un)?registered|command-result)$)/;
+  /^(?:\/\$tenant\/[^/]+)?\/(?:mqtt-client\/|device-state\/|edge-state\/|device\/[^/]+\/[^/]+\/(?:online|offline|(?:un)?registered|command-result)$)/;
 
 /** The header that lists the links an event has crossed, so that none is crossed twice. */
 export const viaHeader = 'via';

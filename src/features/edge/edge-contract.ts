@@ -7,10 +7,12 @@ import { call, channel, defineService, stream } from '../../cluster/rpc/contract
 import type { LogGeneration } from '../../state/streams/api/engine.js';
 import type { ValuesRequest } from '../devices/api/edge-states.js';
 import type { DeviceServices, FirmwareOrder } from '../devices/api/device-services.js';
+import type { EdgeMessage, HubMessage } from './api/alarm-channel.js';
 import type { HubFile, FilePartsRequest } from './api/hub-files.js';
 import type { EdgeOffer, OfferedStream, SentPart, CollectedStream } from './hub-connection.js';
 import type { CallMessage } from './call-message.js';
 import type { LiveMessage, LivePatterns } from './live-link.js';
+import type { StatusMessage } from './directory/edge-status.js';
 import type { OutboxResponse } from './outbox/outbox-messages.js';
 import type { FeedingStream } from './source-path.js';
 
@@ -21,12 +23,12 @@ import type { FeedingStream } from './source-path.js';
 export interface LiveStart {
   readonly kind: 'start';
   readonly patterns: LivePatterns;
-  /** Set by hubs after 0.3.0, which acknowledge the events from the edge's outbox. */
+  /** Set by hubs after 0.3.0, which acknowledge the events from the edge's outbox, and read its status. */
   readonly sendsReceipts?: true;
 }
 
 /** What an edge sends on the channel `live`. */
-export type FromEdge = LiveMessage;
+export type FromEdge = LiveMessage | StatusMessage;
 
 /** What a hub sends on the channel `live`. */
 export type FromHub = LiveMessage | LiveStart | OutboxResponse;
@@ -96,6 +98,8 @@ export const edgeContract = defineService('scalebus.edge', {
     calls: channel<CallMessage, CallMessage>(),
     /** Carries the states of the edge's devices to the hub. */
     devices: channel<unknown, true | ValuesRequest>(),
+    /** Carries the edge's alarms to the hub, and requests about them back. Hubs of 0.3.0 and earlier do not have it. */
+    alarms: channel<EdgeMessage, HubMessage>(),
     /**
      * Returns the first sequence of an edge's log that the hub's `stream` does not have, from which the edge resumes.
      */

@@ -12,6 +12,8 @@ export const edgeMetrics = {
   ),
   oldest: declareGauge<'stream' | 'target'>('scalebus_edge_oldest_ms', 'Age of the oldest waiting record'),
   sentBytes: declareCounter('scalebus_edge_sent_bytes_total', 'Bytes that the hub has stored, as they were sent'),
+  /** Each node of a hub has a series for each edge that has ever connected. */
+  missing: declareGauge<'edge'>('scalebus_edge_missing', '1 while an edge has been away for longer than its awayMax'),
   /** Counted on both the edge and the hub. */
   dropped: declareCounter('scalebus_edge_dropped_total', 'Live events that did not cross an edge link'),
   /** Records that the edge's account has no permission to send. */

@@ -12,12 +12,14 @@ import { ClusterError } from '../../base/errors.js';
 import { healthOf } from '../../host/node-health.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { deflate } from '../../io/nodejs/deflate.js';
+import { serveAlarmChannel } from './alarm-channel.js';
 import { callLeader } from './call-leader.js';
 import type { OfferedStream, CollectedStream } from './hub-connection.js';
 import type { Access } from '../../cluster/access/api.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import { chunksOf, type NodeStreams, type Transfer } from '../../state/streams/api/engine.js';
 import { receiveEdgeStates } from '../devices/api/edge-states.js';
+import type { EdgeDirectory } from './directory/edge-directory.js';
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog } from './edge-contract.js';
 import { fileHandlers } from './files/file-handlers.js';
@@ -66,7 +68,7 @@ interface HubParts extends StoppageParts {
 export function edgeHandlers(
   host: FeatureHost<{ readonly access: Access }>,
   streams: NodeStreams,
-  paths: SourcePaths,
+  { paths, directory }: { readonly paths: SourcePaths; readonly directory: EdgeDirectory },
   codec: LaneCodec,
 ): ServiceHandlers<EdgeMethods> {
   const { access } = host.options;
@@ -102,7 +104,11 @@ export function edgeHandlers(
       // The edge may open this channel because its previous connection has died without the hub noticing. Ask all hub
       // nodes to check their connections to this edge, so that they stop routing requests to a dead one.
       void announceCarrier(host, edge);
-      return serveLive(messages, { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) }, host);
+      return serveLive(
+        messages,
+        { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) },
+        { host, directory },
+      );
     }),
     calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(preEncode, (messages, context) => {
       const { caller: edge } = context;
@@ -118,6 +124,7 @@ export function edgeHandlers(
       });
     }),
     devices: (states, context) => receiveStates(states, authorizeEdge(context)),
+    alarms: (messages, context) => serveAlarmChannel(host, messages, authorizeEdge(context)),
     position: ({ stream, log }, context) => {
       authorizeWrite(stream, context);
       positionLimit.admit(context.caller, 'log', stream, log);

@@ -1,5 +1,6 @@
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { registry } from '../../state/registry/feature.js';
+import { sinks } from '../../state/sinks/feature.js';
 import { streamsExtension } from '../../state/streams/api/extension.js';
 import { streams } from '../../state/streams/feature.js';
 import { serviceOverrides } from '../devices/api/device-services.js';
@@ -12,7 +13,8 @@ import type { EdgeHostOptions } from './start.js';
  */
 export const edge = defineFeature({
   name: 'edge',
-  uses: [registry, streams, devices],
+  uses: [registry, sinks, streams, devices],
+  operations: () => import('./operations.js'),
   extensions: [
     extend(streamsExtension, () => import('./start.js')),
     extend(serviceOverrides, () => import('./device-requests/hub-responses.js')),

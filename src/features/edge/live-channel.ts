@@ -8,6 +8,9 @@ import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { type Outbox, receiveMessages, iterateOutbox } from './carry-messages.js';
 import { LiveLink, type LiveLinkParts } from './live-link.js';
 import type { EdgeMethods, FromEdge, FromHub, LiveStart } from './edge-contract.js';
+import type { CancelTimer } from '../../base/clock.js';
+import type { EdgeDirectory } from './directory/edge-directory.js';
+import { readStatus, sendStatus, type StatusParts } from './directory/edge-status.js';
 import { OutboxReceiver } from './outbox/outbox-receiver.js';
 import { type OutboxParts, OutboxSender } from './outbox/outbox-sender.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -23,23 +26,28 @@ const queuedMax = 10_000;
 /** Dependencies that both sides of a live link get from their node. */
 type LiveParts = Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'groupsOf' | 'quotas' | 'adaptRequest'>;
 
-type HubHost = FeatureHost<{ readonly access: Access }>;
+interface HubParts {
+  readonly host: FeatureHost<{ readonly access: Access }>;
+  readonly directory: EdgeDirectory;
+}
 
 /** Runs the edge side of a live link until it ends. */
 export async function runLive(
   client: ServiceClient<EdgeMethods>,
-  { outboxParts, ...parts }: LiveParts & { readonly outboxParts: OutboxParts },
+  { edgeParts, ...parts }: LiveParts & { readonly edgeParts: OutboxParts & StatusParts },
   signal: AbortSignal,
 ): Promise<void> {
   const queue = new PushQueue<FromEdge>();
   const hasCapacity = (): boolean => queue.size < queuedMax;
   let link: LiveLink | undefined;
   let outbox: OutboxSender | undefined;
+  let stopStatus: CancelTimer | undefined;
   const start = ({ patterns, sendsReceipts }: LiveStart): void => {
     const isInOutbox = (topic: string): boolean => outbox?.carries(topic) === true;
     const started = new LiveLink({ ...parts, patterns, send: (one) => queue.push(one), hasCapacity, isInOutbox });
     link = started;
-    outbox = new OutboxSender(outboxParts, {
+    if (sendsReceipts === true) stopStatus = sendStatus(edgeParts, (status) => queue.push(status));
+    outbox = new OutboxSender(edgeParts, {
       publish: patterns.sent,
       sendsReceipts: sendsReceipts === true,
       send: (event, entry) => started.sendFromOutbox(event, entry),
@@ -54,6 +62,7 @@ export async function runLive(
       else link?.receive(message);
     });
   } finally {
+    stopStatus?.();
     outbox?.stop();
     link?.stop();
     queue.end();
@@ -61,11 +70,11 @@ export async function runLive(
 }
 
 /** Runs the hub side of a live link. The permissions of the edge's account determine what crosses it. */
-export function serveLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, host: HubHost): AsyncIterable<FromHub> {
-  return iterateOutbox(() => openLive(messages, parts, host));
+export function serveLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, hub: HubParts): AsyncIterable<FromHub> {
+  return iterateOutbox(() => openLive(messages, parts, hub));
 }
 
-function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, host: HubHost): Outbox<FromHub> {
+function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, { host, directory }: HubParts): Outbox<FromHub> {
   const { access } = host.options;
   // The topic patterns on which the edge may publish, subscribe, respond to requests and send requests.
   const { publish, subscribe, answer: respond, request } = access.rightsOf(parts.edge);
@@ -96,14 +105,18 @@ function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, host: Hub
     send: (message) => queue.push(message),
     hasCapacity: () => queue.size < queuedMax,
   });
+  const connection = directory.connect(parts.edge);
+  const receive = (message: FromEdge): void =>
+    message.kind === 'status' ? connection.setStatus(readStatus(message)) : link.receive(message);
   // The link ends when the edge's messages end.
-  void receiveMessages(messages, (message) => link.receive(message)).then(
+  void receiveMessages(messages, receive).then(
     () => queue.end(),
     () => queue.end(),
   );
   const close = (): void => {
     link.stop();
     releaseQuota?.();
+    connection.close();
   };
   return { queue, close };
 }

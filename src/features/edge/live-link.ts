@@ -24,7 +24,7 @@ import { edgeMetrics } from './edge-metrics.js';
 
 /** A message of the protocol that carries events and requests over an edge link. */
 export type LiveMessage =
-  | ({ readonly kind: 'event'; readonly outbox?: OutboxEntry } & LiveEvent)
+  | ({ readonly kind: 'event'; readonly outbox?: OutboxEntry | undefined } & LiveEvent)
   | { readonly kind: 'request'; readonly id: number; readonly timeoutMs: number; readonly event: LiveEvent }
   | { readonly kind: 'answer'; readonly id: number; readonly value: unknown; readonly headers: LiveHeaders }
   | Refusal;
@@ -157,7 +157,7 @@ export class LiveLink {
   }
 
   /** Sends an event from the edge's outbox. Returns false, and sends nothing, if it has come from the hub. */
-  sendFromOutbox({ topic, value, headers }: BusEvent, outbox: OutboxEntry): boolean {
+  sendFromOutbox({ topic, value, headers }: BusEvent, outbox: OutboxEntry | undefined): boolean {
     if (this.#hasCrossed(headers)) return false;
     const { send, groupsOf } = this.#parts;
     send({ kind: 'event', topic, value, headers, groups: groupsOf(topic).subscribing, outbox });

@@ -7,9 +7,12 @@
 import { hubAdvice, hubName } from '../../cluster/access/options.js';
 import { keyField, type KeySources, resolveKey } from '../../cluster/access/node-key.js';
 import type { Given, Resolved } from '../../config/field.js';
-import { address, converted, fields, having, list, size, text } from '../../config/kinds.js';
+import { address, converted, duration, fields, having, list, size, text } from '../../config/kinds.js';
 import { isNodeName } from '../../base/ids.js';
 import { optionError } from '../../base/option-checks.js';
+
+/** The default of `awayMax`, which a hub also assumes for an edge of 0.3.0 or earlier. */
+export const defaultAwayMaxMs = 60_000;
 
 /** The option `edge` of a node. */
 export const edgeFields = fields({
@@ -46,6 +49,8 @@ export const edgeFields = fields({
   }),
   /** Maximum bandwidth for sending recorded events to the hub, in bytes per second. @defaultValue no limit */
   bytesPerSecond: size({ min: 1000 }),
+  /** How long this edge may be without a connection before its hub reports it as lost, such as `30d` on a ship. @defaultValue '1m' */
+  awayMaxMs: duration({ min: '10s', max: '3650d' }),
 });
 
 /**

@@ -4,6 +4,7 @@ import { ClusterError } from '../../base/errors.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { healthOf } from '../../host/node-health.js';
 import type { FeatureHost } from '../../host/feature.js';
+import { runAlarmChannel } from './alarm-channel.js';
 import { EdgeAgent } from './edge-agent.js';
 import { runCalls } from './edge-calls.js';
 import { type ChannelMessage, type EdgeMethods, hubRequestsContract } from './edge-contract.js';
@@ -23,7 +24,8 @@ import { type InitialHolds, EdgeStreams, type StoredPlan } from './edge-streams.
 import { deflate } from '../../io/nodejs/deflate.js';
 import type { HubPort } from './hub-port.js';
 import type { SourcePaths } from './source-paths.js';
-import type { ResolvedEdgeOptions } from './options.js';
+import { defaultAwayMaxMs, type ResolvedEdgeOptions } from './options.js';
+import type { StatusParts } from './directory/edge-status.js';
 import { edgeMetrics } from './edge-metrics.js';
 import type { OutboxParts } from './outbox/outbox-sender.js';
 import { replicationOptionOf } from '../../host/replication-factor.js';
@@ -64,7 +66,8 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     random: random.fork('hub choice'),
     logger,
   });
-  const outboxParts: OutboxParts = {
+  const edgeParts: DialParts['edgeParts'] = {
+    awayMaxMs: options.awayMaxMs ?? defaultAwayMaxMs,
     node: host.name,
     streams,
     isReplicated: replicationOptionOf(host) !== undefined,
@@ -75,7 +78,7 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     progress: { log: undefined, sequence: 0 },
   };
   const agent = new EdgeAgent({
-    dial: () => dialHub(host, options.name, { choice, port: deps.port, throttle, outboxParts }),
+    dial: () => dialHub(host, options.name, { choice, port: deps.port, throttle, edgeParts }),
     streams: new EdgeStreams(streams, local, holds, paths),
     storedPlan: plan,
     clock,
@@ -95,7 +98,7 @@ interface DialParts {
   readonly choice: HubChoice;
   readonly port: HubPort;
   readonly throttle: ByteThrottle | undefined;
-  readonly outboxParts: OutboxParts;
+  readonly edgeParts: OutboxParts & StatusParts;
 }
 
 /**
@@ -106,7 +109,7 @@ interface DialParts {
 async function dialHub(
   host: FeatureHost,
   name: string,
-  { choice, port, throttle, outboxParts }: DialParts,
+  { choice, port, throttle, edgeParts }: DialParts,
 ): Promise<HubConnection> {
   const { clock, logger, metrics } = host.environment;
   const { bus, rpc: services, streamTable: table } = host.clusterParts;
@@ -119,7 +122,8 @@ async function dialHub(
   const adaptRequest: AdaptRequest = (topic, value) => hubAccessOf(host).adaptRequest?.(topic, value);
   const channels = [
     (signal: AbortSignal) =>
-      runLive(client, { bus, logger, metrics, groupsOf, edge: name, adaptRequest, outboxParts }, signal),
+      runLive(client, { bus, logger, metrics, groupsOf, edge: name, adaptRequest, edgeParts }, signal),
+    (signal: AbortSignal) => runAlarmChannel(host, client, signal),
     (signal: AbortSignal) => runCalls(client, { rpc: services, logger, edge: name }, signal),
     (signal: AbortSignal) => sendStatesToHub((states) => client.devices(states, { signal }), host, services, signal),
   ];

@@ -6,6 +6,7 @@ import type { StreamInfo } from '../../state/streams/api.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { StreamsExtension } from '../../state/streams/api/extension.js';
 import { SourceFollowers } from './collections.js';
+import { EdgeDirectory } from './directory/edge-directory.js';
 import type { EdgeAgent } from './edge-agent.js';
 import { edgeContract, edgeOffersContract } from './edge-contract.js';
 import { edgeHandlers } from './edge-service.js';
@@ -50,6 +51,7 @@ function createStreamsExtension(host: EdgeHost, getStreams: () => NodeStreams): 
   // Runs the local streams that copy (collect) records from other streams.
   let followers: SourceFollowers | undefined;
   let agent: EdgeAgent | undefined;
+  let directory: EdgeDirectory | undefined;
   return {
     edge: options.edge?.name,
     hold: retentionHolds && ((log, stream) => (isOffered(stream) ? retentionHolds.add(log) : undefined)),
@@ -57,7 +59,7 @@ function createStreamsExtension(host: EdgeHost, getStreams: () => NodeStreams): 
     start: (codec) => {
       const streams = getStreams();
       const { local } = streams;
-      watchAccounts(host, () => serveEdges(host, streams, cycleCheck, codec));
+      watchAccounts(host, () => (directory = serveEdges(host, streams, cycleCheck, codec)));
       const health = healthOf(host);
       followers =
         local && new SourceFollowers({ streams, local, paths: cycleCheck, hub: port, clock, logger, concerns: health });
@@ -76,6 +78,7 @@ function createStreamsExtension(host: EdgeHost, getStreams: () => NodeStreams): 
     stop: () => {
       followers?.stop();
       agent?.stop();
+      directory?.stop();
     },
   };
 }
@@ -107,12 +110,14 @@ function watchAccounts({ clusterParts: { links }, options: { access } }: EdgeHos
   });
 }
 
-function serveEdges(host: EdgeHost, streams: NodeStreams, paths: SourcePaths, codec: LaneCodec): void {
+function serveEdges(host: EdgeHost, streams: NodeStreams, paths: SourcePaths, codec: LaneCodec): EdgeDirectory {
   const { rpc } = host.clusterParts;
+  const directory = new EdgeDirectory(host);
   // An account may select its devices by label, so the hub must keep the labels up to date.
   void followLabels(host);
-  rpc.register(edgeContract, edgeHandlers(host, streams, paths, codec), { id: 'node' });
+  rpc.register(edgeContract, edgeHandlers(host, streams, { paths, directory }, codec), { id: 'node' });
   const checkLinks = (edge: string): void => closeSilentLinks(host, edge);
   // Lets the other hub nodes list the streams that this node's edges offer, and have it close dead links of an edge.
   rpc.register(edgeOffersContract, { list: () => [...paths.offers], checkLinks }, { id: 'node' });
+  return directory;
 }

@@ -64,17 +64,19 @@ const rule = required('the rule');
 const text = required('YAML with one or more rules');
 const dryRun = { ...manage, input: fields({ text }), audit: false } as const;
 const note = flag('--note <TEXT>', 'a note that is published with the change');
+const edge = flag('--edge <NAME>', 'the edge that has the alarm, if several have one for this key');
 const changeAlarm = {
   input: fields({
     rule,
     key: required('the key of the alarm'),
     id: optional('with it the request fails if the key has another alarm by now'),
+    edge,
     note,
   }),
   right: ['manage', 'alarms'],
   audit: ['rule', 'key'],
 } as const;
-const alarmFlags = fields({ by: flag('--by <NAME>', 'who does it (default: the user of this shell)'), note });
+const alarmFlags = fields({ by: flag('--by <NAME>', 'who does it (default: the user of this shell)'), edge, note });
 
 /**
  * The rule and alarm operations of the command line, the HTTP API and the built-in services. In each declaration,
@@ -302,7 +304,7 @@ export const operations = [
 /** The service of every node that has rules or a registry. */
 export const ruleContract = contractOf(rules, operations);
 
-/** The service of every node that runs a stateful rule. Each instance responds for the whole cluster. */
+/** The service of every node that runs a stateful rule, or has an edge that does. Each instance responds for the whole cluster. */
 export const alarmsContract = contractOf(alarms, operations);
 
 async function changeInScope(

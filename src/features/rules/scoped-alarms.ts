@@ -10,6 +10,7 @@ import type { PermissionHolder } from '../../host/operations/operation-request.j
 import { eachPage } from '../../host/operations/paging.js';
 import { readHeapLimit } from '../../io/nodejs/read-heap.js';
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, AlarmSeverity } from './api/rule-state.js';
+import { alarmToCursor } from './state/alarm-cursor.js';
 import { PageSize } from './state/own-alarms.js';
 import { heapToCapacity } from './state/state-capacity.js';
 
@@ -71,14 +72,14 @@ async function selectPage(
     for (const alarm of alarms.filter((one) => devices === undefined || hasAlarm(devices, one))) {
       if (!matchesAlarm(filteredQuery, alarm)) continue;
       state.total += 1;
-      if (cursorOf(alarm) <= after) continue;
+      if (alarmToCursor(alarm) <= after) continue;
       if (pageAlarms.length < limit && size.add(alarm, decodedBytes)) pageAlarms.push(alarm);
       else lastOnPage = pageAlarms.at(-1);
     }
     state.partial ||= partial;
     if (moving === true) state.moving = true;
   }
-  return { alarms: pageAlarms, ...state, ...(lastOnPage && { next: cursorOf(lastOnPage) }) };
+  return { alarms: pageAlarms, ...state, ...(lastOnPage && { next: alarmToCursor(lastOnPage) }) };
 }
 
 /**
@@ -96,15 +97,13 @@ export async function toScopedRequest(
   const { devices } = caller.principal.scope;
   let isMoving = false;
   for await (const { alarms, moving } of eachPage((after) => list({ rule, after, limit: 1000 }))) {
-    const alarm = alarms.find((one) => one.key === key && one.id === (request.id ?? one.id));
-    if (alarm !== undefined && (devices === undefined || hasAlarm(devices, alarm))) return { ...request, id: alarm.id };
+    // The hub and several of its edges can have an alarm for one key.
+    const alarm = alarms
+      .filter((one) => one.key === key && one.id === (request.id ?? one.id) && one.edge === (request.edge ?? one.edge))
+      .find((one) => devices === undefined || hasAlarm(devices, one));
+    if (alarm !== undefined) return { ...request, id: alarm.id };
     isMoving ||= moving === true;
   }
   if (isMoving) throw new ClusterError('unavailable', `keys of rule ${rule} are moving; try again`, { ran: false });
   throw new ClusterError('not-found', `rule ${rule} has no such alarm for the devices of ${caller.name}`);
-}
-
-/** The sort key of an alarm, which is also the paging cursor. */
-function cursorOf({ rule, key }: Alarm): string {
-  return `${rule} ${key}`;
 }

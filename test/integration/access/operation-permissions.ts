@@ -4,6 +4,7 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'GET /api/overview',
     'GET /api/members',
     'GET /api/services',
+    'GET /api/edges',
     'GET /api/explain',
     'GET /api/receivers',
     'GET /api/stats',

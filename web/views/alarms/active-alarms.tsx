@@ -58,7 +58,7 @@ export function ActiveAlarms({
         empty={empty}
         columns={[
           ['Severity', ({ severity }) => <Badge of={severity} />],
-          ['Rule', ({ rule }) => <RuleLink rule={rule} session={session} />],
+          ['Rule', (alarm) => <RuleAndEdge alarm={alarm} session={session} />],
           listsManyDevices && [
             'Device or key',
             (alarm) => (
@@ -90,6 +90,20 @@ export function ActiveAlarms({
         ]}
       />
     </div>
+  );
+}
+
+/** Whether only an edge has this alarm. This cluster can then neither show its rule nor mute it. */
+function isOnlyAtEdge({ id, edge }: Alarm): boolean {
+  return edge !== undefined && id.startsWith(`${edge}:`);
+}
+
+function RuleAndEdge({ alarm, session }: { alarm: Alarm; session: SessionInfo }): VNode {
+  return (
+    <>
+      {isOnlyAtEdge(alarm) ? <Text of={alarm.rule} /> : <RuleLink rule={alarm.rule} session={session} />}
+      {alarm.edge !== undefined && <div class="muted">at edge {alarm.edge}</div>}
+    </>
   );
 }
 
@@ -169,7 +183,7 @@ function Actions({ alarm, mayMute }: { alarm: Alarm; mayMute: boolean }): VNode 
           run={({ note }) => post('alarms/acknowledge', { rule, key, id, note })}
         />
       )}
-      {mayMute && muted === undefined && <MuteAlarm rule={rule} device={findDevice(alarm)} />}
+      {mayMute && muted === undefined && !isOnlyAtEdge(alarm) && <MuteAlarm rule={rule} device={findDevice(alarm)} />}
       <Action
         label="Clear"
         isDangerous

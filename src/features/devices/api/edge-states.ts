@@ -7,6 +7,7 @@ import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import { heapCosts } from '../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../cluster/access/usage.js';
 import { findTenant } from '../../../base/tenant-names.js';
+import { perNode } from '../../../host/host-of.js';
 import { usageOf } from '../../../host/node-usage.js';
 import type { DeviceRef } from './device.js';
 import type { HostNode } from '../../../host/host-node.js';
@@ -56,6 +57,14 @@ export async function sendStatesToHub(
   }
 }
 
+/** The devices of each edge that streams its states to this node. */
+const connectedEdgesOf = perNode('devices of edges', () => new Map<string, EdgeDevices>());
+
+/** Runs on the hub: counts the devices of an edge. Returns `undefined` unless the edge streams states to this node. */
+export function countEdgeDevices(node: HostNode, edge: string): number | undefined {
+  return connectedEdgesOf(node).get(edge)?.size;
+}
+
 /**
  * Runs on the hub: returns the handler for the state stream of an edge. Its first response, `true`, confirms that the
  * hub is listening. Later ones request latest values, which an edge of an earlier release ignores.
@@ -66,6 +75,7 @@ export function receiveEdgeStates(
   // An edge may reconnect before its old stream has ended. The end of the old stream must then leave the devices alone,
   // because the new stream reports on them. This map shows whether a newer stream exists.
   const latestStreamByEdge = new Map<string, unknown>();
+  const connectedEdges = connectedEdgesOf(node);
   return async function* (states, edge) {
     const { name } = edge;
     let devices: EdgeDevices | undefined;
@@ -86,12 +96,14 @@ export function receiveEdgeStates(
           // `answer` is the permission to handle requests on a topic.
           mayCommand: (topic) => edge.allows('answer', topic),
         });
+        if (latestStreamByEdge.get(name) === states) connectedEdges.set(name, devices);
         // Enters the item in the directory. The result, if any, requests latest values from the edge.
         const request = await devices.receive(state);
         if (request !== undefined) yield request;
       }
     } finally {
       edgeUsage.close();
+      if (connectedEdges.get(name) === devices) connectedEdges.delete(name);
       if (latestStreamByEdge.get(name) === states) latestStreamByEdge.delete(name);
       await devices?.end(() => latestStreamByEdge.has(name));
     }

@@ -70,6 +70,11 @@ export class EdgeDevices {
     this.#reports = context.bus.subscribe(pattern, (event) => this.#onReport(event), { broker: false });
   }
 
+  /** Number of devices that the edge has made known on this connection. */
+  get size(): number {
+    return this.#devices.size;
+  }
+
   /**
    * Handles a state or latest values from the edge, which is not trusted. The first state of a device returns a request
    * for its values, because reports may have been missed.

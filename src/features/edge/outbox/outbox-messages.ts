@@ -6,7 +6,7 @@
  * begins a new attempt after its last receipt, so no message overtakes another.
  */
 
-/** Accompanies an event from the outbox. A hub of 0.3.0 or earlier ignores it, and sends no receipt. */
+/** Accompanies an event from the outbox. The hub responds only to events that have it. */
 export interface OutboxEntry {
   /** The edge's node that sends the event. */
   readonly node: string;

@@ -38,7 +38,7 @@ export interface OutboxLink {
   /** False for a hub of 0.3.0 or earlier. An event then counts as delivered when it is sent. */
   readonly sendsReceipts: boolean;
   /** Returns false if the event must not be sent, because it has come from the hub. */
-  readonly send: (event: StreamEvent, entry: OutboxEntry) => boolean;
+  readonly send: (event: StreamEvent, entry: OutboxEntry | undefined) => boolean;
   readonly hasCapacity: () => boolean;
 }
 
@@ -168,29 +168,33 @@ export class OutboxSender {
     this.#attempt += 1;
     const from = { sequence: progress.sequence + 1 };
     for await (const event of stream.read({ from, signal, onGap: (gap) => this.#onGap(gap) })) {
-      while (!signal.aborted && this.#isWindowFull()) {
+      const bytes = toHeapBytes(event.value);
+      while (!signal.aborted && this.#mustWait(bytes)) {
         // A hub that sends no receipts never wakes this loop, so it polls too.
         await waitFor(clock, 100, (wake) => this.#responses.add(wake));
       }
       if (signal.aborted) return;
-      this.#sendEvent(event);
+      this.#sendEvent(event, bytes);
     }
   }
 
-  #isWindowFull(): boolean {
+  /** An event that is larger than the whole window waits until that is empty. */
+  #mustWait(bytes: number): boolean {
     const { eventsMax, bytesMax } = outboxWindow;
-    return this.#inFlight.length >= eventsMax || this.#inFlightBytes >= bytesMax || !this.#link.hasCapacity();
+    const { length } = this.#inFlight;
+    return length >= eventsMax || (length > 0 && this.#inFlightBytes + bytes > bytesMax) || !this.#link.hasCapacity();
   }
 
-  #sendEvent(event: StreamEvent): void {
+  #sendEvent(event: StreamEvent, bytes: number): void {
     const { node, clock } = this.#parts;
     const { sequence, timeMs } = event;
     const receivedMs = findReceivedMs(event) ?? timeMs;
     // The age is unknown if the clock was not set yet, as after the start of a computer without a battery.
     const ageMs = findEpochMs(receivedMs) === receivedMs ? Math.max(0, Math.round(clock.wallMs() - receivedMs)) : 0;
-    const isSent = this.#link.send(event, { node, attempt: this.#attempt, sequence, timeMs, ageMs });
-    if (isSent && this.#link.sendsReceipts) {
-      const bytes = toHeapBytes(event.value);
+    // A hub closes the link over a message that is too large for it. Repeating that would block the outbox forever.
+    const needsReceipt = this.#link.sendsReceipts && bytes <= outboxWindow.bytesMax;
+    const entry = needsReceipt ? { node, attempt: this.#attempt, sequence, timeMs, ageMs } : undefined;
+    if (this.#link.send(event, entry) && needsReceipt) {
       this.#inFlight.push({ sequence, bytes });
       this.#inFlightBytes += bytes;
     }

@@ -71,6 +71,8 @@ export interface Alarm {
   readonly device?: string;
   /** The tenant on whose topic the event of `value` was published. Only a rule without a tenant sets it. */
   readonly tenant?: string;
+  /** In the list of a hub: the edge whose rule has this alarm. The hub's rule of that name may have it too. */
+  readonly edge?: string;
   /** How many steps of `escalate` have run. */
   readonly escalation?: number;
   /** The mute that suppresses the alarm's changes, and its end time. */
@@ -179,6 +181,8 @@ export interface AlarmRequest {
   readonly key: string;
   /** If set, the request fails if the key now has another alarm. */
   readonly id?: string | undefined;
+  /** At a hub: the edge that has the alarm. It is needed only without `id`, if several clusters have the key. */
+  readonly edge?: string | undefined;
   /** At most 256 characters. */
   readonly by?: string | undefined;
   /** At most 1024 characters. */

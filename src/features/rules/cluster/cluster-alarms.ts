@@ -11,6 +11,7 @@ import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { callWire } from '../../../host/operations/call-nodes.js';
+import { withEdgeAlarms } from '../edges/with-edge-alarms.js';
 import { mutesWire, muteWire, unmuteWire } from '../mutes/mutes-contract.js';
 import { type AlarmCommand, peersContract } from './peers-contract.js';
 
@@ -43,14 +44,14 @@ const movingBackoff: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
  */
 export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'> & Partial<Pick<HostNode, 'parts'>>): Alarms {
   return {
-    ...activeAlarms(node),
+    ...withEdgeAlarms(node.rpc, activeAlarms(node)),
     mute: (request) => callWire(node.rpc, muteWire, request, {}),
     unmute: (id) => callWire(node.rpc, unmuteWire, { id }, {}),
     mutes: () => callWire(node.rpc, mutesWire, {}, {}),
   };
 }
 
-/** The part of `clusterAlarms` that does not involve mutes. */
+/** The part of `clusterAlarms` that involves neither mutes nor the alarms of edges. */
 export function activeAlarms(node: AlarmsNode): Pick<Alarms, 'list' | 'acknowledge' | 'clear'> {
   return {
     list: async (query) => list(node, readQuery(query)),

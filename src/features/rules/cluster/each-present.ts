@@ -16,6 +16,7 @@ import {
   topicToSegments,
 } from '../../../base/topic.js';
 import type { HostNode } from '../../../host/host-node.js';
+import { callWire, nodesOf } from '../../../host/operations/call-nodes.js';
 import { findBusTopic } from '../../../io/mqtt/machine/topic-map.js';
 import { eachRetained } from '../../broker/api/each-retained.js';
 import {
@@ -34,6 +35,7 @@ import {
   orderToHeader,
 } from '../../devices/api/machine/report-order.js';
 import type { DeviceInfo } from '../../devices/api.js';
+import { edgesService, edgeStateTopic, listEdgesWire, toStateEvent } from '../../edge/api/edge-info.js';
 import type { PresentEvent, PresentTopic } from '../state/rule-host.js';
 
 /**
@@ -66,6 +68,8 @@ export async function* listCurrentTopics(
       yield* page.flatMap((info) => toTopics(node, tenant, info, offlineParents)).filter(matches);
     }
   }
+  if (tenant === undefined && patternsBelow('edge-state').length > 0)
+    yield* (await readEdgeStates(node)).filter(matches);
   for (const filter of new Set(patternsBelow('mqtt').map(toFilter))) {
     for await (const { topic, payload } of eachRetained(node, mqttRootOf(tenant) + filter)) {
       const tenantTopic = findBusTopic(topic)?.slice(busRootOf(tenant).length);
@@ -76,6 +80,15 @@ export async function* listCurrentTopics(
       if (tenantTopic !== undefined && matches(present)) yield present;
     }
   }
+}
+
+async function readEdgeStates({ rpc }: HostNode): Promise<readonly PresentTopic[]> {
+  const edges = nodesOf(rpc, edgesService).length > 0 ? await callWire(rpc, listEdgesWire, {}, {}) : [];
+  return edges.map(toStateEvent).map((whole) => ({
+    topic: edgeStateTopic(whole.edge),
+    sinceMs: whole.sinceMs,
+    read: async () => ({ whole, parts: [{ value: whole, headers: {} }] }),
+  }));
 }
 
 /** Returns the latest values of a device as reports. Implements `RuleHost.readReports`. */

@@ -7,12 +7,11 @@ import { type OwnAlarms, PageSize } from '../state/own-alarms.js';
 import type { RuleCluster } from '../state/rule-host.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { SharedMutes } from '../mutes/shared-mutes.js';
-import { alarmsContract } from '../operations.js';
-import { addDeliveries } from '../receivers/add-deliveries.js';
-import { activeAlarms, readQuery, readAlarmCommand } from './cluster-alarms.js';
+import { readQuery, readAlarmCommand } from './cluster-alarms.js';
 import { heldEventsTag, nameToClockId, PeerClocks } from './peer-clocks.js';
 import { PeerQueries } from './peer-queries.js';
 import { peersContract } from './peers-contract.js';
+import { serveAlarms } from './serve-alarms.js';
 import { placementOf } from '../../../state/placement/feature.js';
 import { retainedRecordsOf } from '../../../state/placement/api/retained-records.js';
 
@@ -62,9 +61,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     },
     { id: 'node', tags: { [heldEventsTag]: '1' } },
   );
-  const alarms = activeAlarms(node);
-  const list: typeof alarms.list = async (query) => addDeliveries(node, placement, await alarms.list(query));
-  rpc.register(alarmsContract, { ...alarms, list }, { id: 'node' });
+  serveAlarms(node);
   const clocks = new PeerClocks(node);
   const queries = new PeerQueries(node, placement);
   // The stateful rules use the services below until they have stopped, so stop the rules first.

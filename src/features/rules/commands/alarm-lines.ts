@@ -13,6 +13,7 @@ export function alarmToLine(alarm: Alarm, displayName?: string): string {
   const who = by === undefined ? '' : ` by ${escapeControls(by)}`;
   const since = `since ${timeToText(raisedMs)}`;
   const notes = [
+    alarm.edge && `at edge ${alarm.edge}`,
     escalation && `escalation ${escalation}`,
     active && muted && `muted until ${timeToText(muted.untilMs)}`,
   ];

@@ -5,7 +5,8 @@ import { perNode } from '../../../host/host-of.js';
 import type { Placement } from '../../../state/placement/api.js';
 import { placementOf } from '../../../state/placement/feature.js';
 import { createLocalHost } from '../cluster/local-host.js';
-import type { ReceiverInfo, ReceiverTest } from '../api/rule-state.js';
+import { checkAnnouncedAtEdge } from '../edges/announced-at-edge.js';
+import type { Alarm, ReceiverInfo, ReceiverTest } from '../api/rule-state.js';
 import { receiversContract } from './receiver-operations.js';
 import type { ReceiverSettings } from './receiver-settings.js';
 import { RunningReceiver } from './running-receiver.js';
@@ -45,6 +46,10 @@ class NodeReceivers implements QueueHost {
   isSuspended(tenant: string | undefined): boolean {
     if (isIsolated(this.#host)) return true;
     return tenant !== undefined && this.#host.parts.access.findTenant(tenant)?.phase !== undefined;
+  }
+
+  checkAnnouncedAtEdge(alarm: Alarm, step: string): Promise<boolean> | undefined {
+    return checkAnnouncedAtEdge(this.#host, alarm, { step });
   }
 
   async start(name: string, settings: ReceiverSettings): Promise<RunningReceiver> {

@@ -1,4 +1,5 @@
 import { must } from '../../../base/assert.js';
+import { BoundedMap } from '../../../base/collections/bounded-map.js';
 import { ClusterError, withoutCode } from '../../../base/errors.js';
 import { findTenant, toClusterName } from '../../../base/tenant-names.js';
 import { utf8Length } from '../../../base/text.js';
@@ -23,6 +24,8 @@ import { StoredQueue, toQueuedAlarm } from './stored-queue.js';
 
 /** Maximum number of alarms per call to a queue, for when a rule ends many alarms together. */
 const announceMax = 500;
+/** Number of alarms whose last check at an edge is remembered. Beyond it, an edge's message can replace the last one. */
+const edgeChecksMax = 10_000;
 /**
  * How long a failed message is retried. Retries must end, because a server may deliver a message and still report a
  * failure. The time is shorter without an alarm, because then nothing shows whether an old message is still true.
@@ -46,6 +49,8 @@ export class RuleMessages implements StepMessages {
   /** The rule's own queue. It exists only while the rule has a `notify` step. */
   #queue: StoredQueue | undefined;
   #droppedCount = 0;
+  /** By step and key: resolves with false if the step has announced the active alarm, and not its edge. */
+  readonly #edgeChecks = new BoundedMap<string, Promise<boolean>>(edgeChecksMax);
 
   constructor(rule: string, deps: RuleRunnerDeps, monitor: RuleMonitor) {
     [this.#rule, this.#tenant, this.#deps, this.#monitor] = [rule, findTenant(rule), deps, monitor];
@@ -118,6 +123,18 @@ export class RuleMessages implements StepMessages {
     const queued = this.#toQueued({ ...stepMessage, limitKey: undefined, address: '', joinedBytesMax: chatBytesMax });
     const message = { ...queued, group: 'texts', untilMs: undefined, content: { text: stepMessage.text } };
     await receiver.queue.add({ message, waitMs: receiver.waitMs() });
+  }
+
+  checkAnnouncedAtEdge(stepMessage: StepMessage): Promise<boolean> | undefined {
+    const [alarm, { step = '' }] = [findAlarm(stepMessage), stepMessage.context];
+    const response = alarm && this.#deps.host?.queues?.checkAnnouncedAtEdge(alarm, step);
+    if (alarm === undefined || response === undefined) return undefined;
+    // The messages about an alarm stay in order, and a step that has announced an alarm itself also announces its end.
+    const id = `${step} ${alarm.key}`;
+    const previous = this.#edgeChecks.get(id);
+    const check = Promise.all([previous, response]).then(([was, is]) => is && (alarm.active || was !== false));
+    this.#edgeChecks.set(id, alarm.active ? check : check.then(() => true));
+    return check;
   }
 
   /** Stores a message that the repeat limit has delayed. Rejects with `overloaded`. */

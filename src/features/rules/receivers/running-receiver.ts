@@ -16,6 +16,7 @@ import type { Alarm } from '../api/rule-state.js';
 import { actionServicesOf } from '../cluster/action-services.js';
 import { ruleMetrics } from '../cluster/rule-metrics.js';
 import { toTenantServices } from '../cluster/tenant-rules.js';
+import { checkAnnouncedAtEdge } from '../edges/announced-at-edge.js';
 import { chatBytesMax } from '../steps/notify-steps.js';
 import { readDeferred, readRetryAfterMs } from '../steps/retry-after.js';
 import { compareAlarms } from './compare-alarms.js';
@@ -33,6 +34,8 @@ type Labels = Readonly<Record<string, string>>;
  */
 const firstReconcileMs = 10_000;
 const reconcileIntervalMs = 300_000;
+/** Interval of the reconciliation while an edge announces a recent change in place of this receiver. */
+const edgeRecheckMs = 30_000;
 const labelsTimeoutMs = 3000;
 /**
  * Maximum number of display names that are looked up per message. Further alarms show only `product/id`, so that an
@@ -74,7 +77,7 @@ export class RunningReceiver {
       findStepSharesMax: () => bytesMaxOf(this.settings.type) / chatBytesMax,
       onMessagesDropped: (count) => logger.warn(droppedLogLine, { receiver: parts.name, count }),
       routing: {
-        matches: (alarm) => this.#matchesRoutes(alarm),
+        matches: async (alarm) => (await this.#matchesRoutes(alarm)) && !(await this.#isLeftToEdge(alarm)),
         waitMs: () => this.waitMs(),
         loaded: () => this.#reconcileTimer.set(clock.now() + firstReconcileMs),
       },
@@ -115,6 +118,14 @@ export class RunningReceiver {
     outsideCalls(() => compareAlarms(this.#host, this.queue, findTenant(this.#name))).catch((error: unknown) =>
       logger.debug('a receiver has not compared its alarms, and retries later', { receiver: this.#name, error }),
     );
+  }
+
+  async #isLeftToEdge(alarm: Alarm): Promise<boolean> {
+    const { clock } = this.#host.parts;
+    if ((await checkAnnouncedAtEdge(this.#host, alarm, { receiver: this.#name })) !== true) return false;
+    // The edge may only have queued its message. If it then fails to send it, the reconciliation finds that out.
+    if (clock.wallMs() - alarm.atMs < reconcileIntervalMs) this.#reconcileTimer.set(clock.now() + edgeRecheckMs);
+    return true;
   }
 
   async #matchesRoutes(alarm: Alarm): Promise<boolean> {

@@ -34,6 +34,8 @@ export interface QueueHost {
   findReceivers(tenant: string | undefined): ReadonlyMap<string, { readonly queue: StoredQueue; waitMs(): number }>;
   /** True while the tenant or this node must not send anything. */
   isSuspended(tenant: string | undefined): boolean;
+  /** See `checkAnnouncedAtEdge`. */
+  checkAnnouncedAtEdge(alarm: Alarm, step: string): Promise<boolean> | undefined;
 }
 
 export interface StoredQueueDeps {

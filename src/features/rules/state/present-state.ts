@@ -321,7 +321,7 @@ export class PresentState {
 
 /** True if the cluster keeps a current value for topics of this pattern. */
 function hasCurrentValues(pattern: string): boolean {
-  return /^\/?(?:device|device-state|mqtt)\//.test(pattern);
+  return /^\/?(?:device|device-state|edge-state|mqtt)\//.test(pattern);
 }
 
 function findKey({ each }: CompiledRule, template: RuleMessage): string | undefined {

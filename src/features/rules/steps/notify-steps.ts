@@ -51,6 +51,8 @@ export interface StepMessage {
 /** The interface through which steps queue their messages and report outcomes. `RuleMessages` implements it. */
 export interface StepMessages {
   sendToReceiver(receiver: string, message: Pick<StepMessage, 'context' | 'event' | 'text'>): Promise<void>;
+  /** Checks whether an edge sends the same message about an alarm. Returns `undefined` if none can. Never rejects. */
+  checkAnnouncedAtEdge(message: StepMessage): Promise<boolean> | undefined;
   /** Queues a message that its repeat limit suppresses for another `waitMs`. */
   hold(message: StepMessage, waitMs: number): Promise<void>;
   /** Reports a failed attempt. `isLast` is true if the message must not be retried. */

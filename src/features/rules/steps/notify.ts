@@ -129,7 +129,8 @@ class NotifyStep implements RuleNode {
     const key = this.#findLimitKey(message);
     const waitMs = await this.#withinLimit(key ?? '', async () => {
       const stepMessage = this.#toStepMessage(message, key);
-      await this.#attempt(stepMessage);
+      const isAnnounced = this.#unsentQueue?.checkAnnouncedAtEdge(stepMessage);
+      if (isAnnounced === undefined || !(await isAnnounced)) await this.#attempt(stepMessage);
       output({ ...message, value: stepMessage.text });
     });
     if (waitMs === 0) return;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.js';
 import { outboxStream } from '../../../../src/cluster/access/system-names.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
+import { isAlarm } from '../../../../src/features/rules/state/note-alarm.js';
 import { healthOf } from '../../../../src/host/node-health.js';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
 import { EdgeSite, leakRule } from '../edge-site.js';
@@ -16,14 +17,14 @@ function collectNumbers({ bus }: ClusterNode, group?: string): unknown[] {
   bus.subscribe(
     reports,
     ({ value }) => void numbers.push(numberOf(value)),
-    group === undefined ? {} : { group: { name: group } },
+    group === undefined ? {} : { group: { name: group, strategy: 'random' } },
   );
   return numbers;
 }
 
 function collectChanges({ bus }: ClusterNode): Alarm[] {
   const changes: Alarm[] = [];
-  bus.subscribe<Alarm>('/alarm/leak/*', ({ value }) => void changes.push(value));
+  bus.subscribe('/alarm/leak/*', ({ value }) => void (isAlarm(value) && changes.push(value)));
   return changes;
 }
 
@@ -136,6 +137,23 @@ describe('the outbox of an edge @slow', () => {
     const numbers = collectNumbers(site.hub);
     for (const n of upTo(4)) await site.report(`leak/k${n % 2}`, { n }, 1000);
     assert.deepEqual(numbers, [1, 3]);
+  });
+
+  it('sends a very large report only once, because it may be what breaks the link', async () => {
+    const site = new EdgeSite();
+    await site.start();
+    const numbers = collectNumbers(site.hub);
+    site.hub.bus.subscribe(
+      reports,
+      ({ value }) => numberOf(value) === 1 && site.cluster.network.faults.isolate('edge'),
+    );
+    await site.report('leak/k1', { n: 0 });
+    // The line breaks over this report each time, before its receipt can return.
+    site.edge.bus.publish(reports.replace('*', 'k1'), { properties: { n: 1 }, image: new Uint8Array(5_000_000) });
+    await site.cluster.pass(45_000);
+    await site.mend();
+    await site.report('leak/k1', { n: 2 }, 1000);
+    assert.deepEqual(numbers, upTo(3));
   });
 
   it('warns when its limit has cost reports', async () => {

@@ -161,6 +161,9 @@ const endedRetentionMs = 600_000;
 const deferredSuffix = ' deferred';
 const noLosses: Losses = { expired: 0, outdated: 0 };
 
+/** In a query for deliveries, this id selects the newest messages about a key, whichever alarm they are about. */
+export const anyAlarmId = '*';
+
 /** Returns the `place` of the messages about an alarm. */
 export function placeOf({ rule, key }: Pick<Alarm, 'rule' | 'key'>): string {
   return `${rule} ${key}`;
@@ -339,7 +342,9 @@ export class MessageQueue {
   findDeliveries(alarm: Pick<Alarm, 'rule' | 'key' | 'id'>): readonly AlarmDelivery[] {
     const aboutAlarm = [...(this.#messagesByPlace.get(placeOf(alarm))?.values() ?? [])];
     return aboutAlarm.flatMap((message) =>
-      message.alarm?.id === alarm.id ? toDelivery(message, message.alarm, this.#groups.get(message.group)) : [],
+      message.alarm !== undefined && [anyAlarmId, message.alarm.id].includes(alarm.id)
+        ? toDelivery(message, message.alarm, this.#groups.get(message.group))
+        : [],
     );
   }
 

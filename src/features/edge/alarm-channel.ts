@@ -1,0 +1,39 @@
+/** Connects the channel `alarms` between an edge and its hub to the feature that implements its two ends. */
+import { onAbort } from '../../base/abort-listener.js';
+import { must } from '../../base/assert.js';
+import { ClusterError } from '../../base/errors.js';
+import type { Principal } from '../../cluster/access/principal.js';
+import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { type AlarmChannel, alarmChannel, type HubMessage } from './api/alarm-channel.js';
+import type { EdgeMethods } from './edge-contract.js';
+
+/** Runs the edge's end until the signal is aborted or the hub closes the channel. */
+export async function runAlarmChannel(
+  host: FeatureHost,
+  client: ServiceClient<EdgeMethods>,
+  signal: AbortSignal,
+): Promise<void> {
+  const channel = await loadChannel(host);
+  try {
+    await channel.runAtEdge((messages) => client.alarms(messages, { signal }));
+  } catch (error) {
+    if (!(error instanceof ClusterError) || error.code !== 'not-found') throw error;
+    // The hub's node has an earlier release, so there is no point in retrying on this connection.
+    if (!signal.aborted) await new Promise<void>((resolve) => onAbort(signal, () => resolve()));
+  }
+}
+
+/** Runs the hub's end. */
+export async function serveAlarmChannel(
+  host: FeatureHost,
+  messages: AsyncIterable<unknown>,
+  edge: Principal,
+): Promise<AsyncIterable<HubMessage>> {
+  return (await loadChannel(host)).serveAtHub(messages, edge);
+}
+
+async function loadChannel(host: FeatureHost): Promise<AlarmChannel> {
+  const [channel] = await host.loadExtensions(alarmChannel);
+  return must(channel, 'a feature with alarms');
+}

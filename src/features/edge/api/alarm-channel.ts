@@ -1,0 +1,48 @@
+import type { Principal } from '../../../cluster/access/principal.js';
+import type { ExtensionPoint } from '../../../host/feature.js';
+
+/** Names a change of the hub's alarm, and either the receiver or the `notify` step that is about to announce it. */
+export interface AnnouncementQuery {
+  readonly rule: string;
+  readonly key: string;
+  /** Whether the alarm is active after the change. */
+  readonly active: boolean;
+  /** How long ago the change happened. */
+  readonly ageMs: number;
+  readonly receiver?: string;
+  readonly step?: string;
+}
+
+/** A request that the edge responds to: `change`, which acknowledges or clears an alarm, with that alarm, and `announced` with a boolean. */
+export type EdgeRequest =
+  | { readonly kind: 'change'; readonly command: object }
+  | { readonly kind: 'announced'; readonly query: AnnouncementQuery };
+
+/** A message of the hub. The first is `start`, with the topic patterns that the edge's account may publish. */
+export type HubMessage =
+  | { readonly kind: 'start'; readonly publish: readonly string[] }
+  | (EdgeRequest & { readonly id: number });
+
+/** A message of the edge. `ended` has the rule and key of alarms that are no longer active. */
+export type EdgeMessage =
+  | {
+      readonly kind: 'alarms';
+      readonly changed: readonly object[];
+      readonly ended: readonly (readonly [rule: string, key: string])[];
+      readonly partial: boolean;
+    }
+  | { readonly kind: 'result'; readonly id: number; readonly value: unknown }
+  | { readonly kind: 'error'; readonly id: number; readonly code: string; readonly text: string };
+
+/**
+ * Both ends of the channel by which a hub lists and changes the alarms of an edge. The edge feature opens the channel
+ * and authenticates it. The rules feature implements it.
+ */
+export interface AlarmChannel {
+  /** Runs on the edge until the channel ends. `open` starts the channel, and returns the hub's messages. */
+  runAtEdge(open: (messages: AsyncIterable<EdgeMessage>) => AsyncIterable<HubMessage>): Promise<void>;
+  /** Runs on the hub, and returns its messages for the edge. */
+  serveAtHub(messages: AsyncIterable<unknown>, edge: Principal): AsyncIterable<HubMessage>;
+}
+
+export const alarmChannel: ExtensionPoint<AlarmChannel> = { name: 'alarms of edges' };

@@ -1,0 +1,61 @@
+/** The status that an edge sends to its hub on the live link, for the hub's list of edges. */
+import type { CancelTimer, Clock } from '../../../base/clock.js';
+import { readField } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import { withoutUndefined } from '../../../base/option-checks.js';
+import { every } from '../../../base/time/every.js';
+import { packageVersion } from '../../../base/version.js';
+import { outboxStream } from '../../../cluster/access/system-names.js';
+import type { StreamInfo, Streams } from '../../../state/streams/api.js';
+import type { EdgeInfo } from '../api/edge-info.js';
+import { defaultAwayMaxMs } from '../options.js';
+
+/** The part of an `EdgeInfo` that only the edge knows. */
+export type EdgeStatus = Pick<EdgeInfo, 'release' | 'awayMaxMs' | 'backlog'>;
+
+/** Only a hub after 0.3.0 gets this message. */
+export type StatusMessage = EdgeStatus & { readonly kind: 'status' };
+
+export interface StatusParts {
+  readonly awayMaxMs: number;
+  readonly streams: Pick<Streams, 'list'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const statusPeriodMs = 10_000;
+
+/** Sends the status of this edge now and in each period, until the returned function is called. */
+export function sendStatus(parts: StatusParts, send: (message: StatusMessage) => void): CancelTimer {
+  const { awayMaxMs, streams, clock, logger } = parts;
+  const status = { kind: 'status', release: packageVersion, awayMaxMs } as const;
+  const sendWithBacklog = (): void =>
+    void streams.list().then(
+      (infos) => send({ ...status, backlog: infos.reduce((sum, info) => sum + countWaiting(info), 0) }),
+      (error: unknown) => {
+        logger.debug('the hub is not told the backlog of this edge', { error });
+        send(status);
+      },
+    );
+  sendWithBacklog();
+  return every(clock, statusPeriodMs, sendWithBacklog);
+}
+
+function countWaiting({ name, first = 0, next = 0, consumers = [], upstream = [] }: StreamInfo): number {
+  if (name === outboxStream) return consumers[0]?.pending ?? next - first;
+  return upstream.reduce((sum, { target, waiting }) => sum + (target === undefined ? 0 : waiting), 0);
+}
+
+/** Reads the status that an edge has sent, and omits what is invalid. */
+export function readStatus(message: unknown): EdgeStatus {
+  const countOf = (name: string): number | undefined => {
+    const count = readField(message, name);
+    return typeof count === 'number' && Number.isSafeInteger(count) && count >= 0 ? count : undefined;
+  };
+  const release = readField(message, 'release');
+  return withoutUndefined({
+    release: typeof release === 'string' ? release.slice(0, 64) : undefined,
+    awayMaxMs: countOf('awayMaxMs') ?? defaultAwayMaxMs,
+    backlog: countOf('backlog'),
+  });
+}

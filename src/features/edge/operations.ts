@@ -1,0 +1,44 @@
+import pc from 'picocolors';
+import { timeToText } from '../../base/date-text.js';
+import { escapeControls } from '../../base/log-text.js';
+import { defineCommand, defineGroup } from '../../host/commands/command.js';
+import { nodesOf } from '../../host/operations/call-nodes.js';
+import { defineOperation } from '../../host/operations/operation.js';
+import { type EdgeInfo, edgesService, listEdgesWire } from './api/edge-info.js';
+
+const summary = 'list the edges with their state, last contact, backlog, release and devices';
+
+/** The operations of a hub on its edges, for the command line and the HTTP API. */
+export const operations = [
+  defineGroup('edge', 'list the edges of this hub'),
+  defineOperation({
+    summary,
+    right: ['view', 'cluster'],
+    wire: listEdgesWire,
+    http: 'GET /api/edges',
+    handleHttp: (_input, { node, invoke }) =>
+      nodesOf(node.rpc, edgesService).length > 0 ? invoke(listEdgesWire, {}) : [],
+    commands: ['edge ls'],
+  }),
+  defineCommand({
+    usage: 'edge ls',
+    summary,
+    run: async (work) => {
+      const edges = (await work.nodesOf(edgesService)).length > 0 ? await work.call(listEdgesWire, {}) : [];
+      for (const info of edges) work.print(info, edgeToLine(info));
+      if (edges.length === 0) work.hint(edgesService.absent.text);
+    },
+  }),
+];
+
+function edgeToLine({ edge, state, node, lastSeenMs, backlog, release, devices }: EdgeInfo): string {
+  const parts = [
+    pc.cyan(edge),
+    state === 'lost' ? pc.red(state) : state,
+    state === 'connected' ? `at ${node}` : `last seen ${timeToText(lastSeenMs)}`,
+    `devices: ${devices}`,
+    backlog !== undefined && `backlog: ${backlog}`,
+    release !== undefined && `release ${escapeControls(release)}`,
+  ];
+  return parts.filter(Boolean).join('  ');
+}

@@ -1,0 +1,177 @@
+import { PushQueue } from '../../../base/collections/push-queue.js';
+import { ClusterError, isErrorCode, readField, withoutCode } from '../../../base/errors.js';
+import { Pending } from '../../../base/pending.js';
+import { Alarm as Timer } from '../../../base/time/alarm.js';
+import { within } from '../../../base/time/waiting.js';
+import type { Principal } from '../../../cluster/access/principal.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import { perNode } from '../../../host/host-of.js';
+import { nameToRef } from '../../devices/api/device-names.js';
+import { skewMsMax } from '../../devices/api/machine/report-order.js';
+import { reportTopic } from '../../devices/api/device-topic.js';
+import type { Alarm } from '../api/rule-state.js';
+import { activeAlarms } from '../cluster/cluster-alarms.js';
+import { serveAlarms } from '../cluster/serve-alarms.js';
+import { placeOf } from '../receivers/machine/message-queue.js';
+import type { EdgeRequest, HubMessage } from '../../edge/api/alarm-channel.js';
+import { type EdgeAlarmList, edgeAlarmsContract, edgeAlarmsMax, edgeTimeoutMs } from './edge-alarms-contract.js';
+import { readEdgeAlarm, toIdAtEdge } from './read-edge-alarm.js';
+import { findTwins } from './with-edge-alarms.js';
+
+/** Interval at which an acknowledgement on one side is copied to the other side's alarm. */
+const syncIntervalMs = 5000;
+
+/** Returns the alarms that edges have sent to a node of their hub. */
+export const alarmMirrorsOf = perNode('alarms of edges', (host) => new AlarmMirrors(host));
+
+/** What this node has of one edge. */
+interface Mirror {
+  readonly edge: Principal;
+  readonly publish: readonly string[];
+  readonly openedMs: number;
+  /** The active alarms, by `placeOf`. */
+  readonly alarms: Map<string, Alarm>;
+  readonly responses: Map<number, Pending<unknown>>;
+  partial: boolean;
+  /** `undefined` after the channel has ended. */
+  messages: PushQueue<HubMessage> | undefined;
+}
+
+/**
+ * The hub's end of the alarm channels on one node. It keeps the active alarms of each edge in memory, and passes
+ * requests on to the edge. The last known alarms of an edge stay listed while it is away.
+ */
+class AlarmMirrors {
+  readonly #host: FeatureHost;
+  readonly #mirrors = new Map<string, Mirror>();
+  readonly #syncTimer: Timer;
+  #lastRequestId = 0;
+
+  constructor(host: FeatureHost) {
+    this.#host = host;
+    this.#syncTimer = new Timer(host.parts.clock, () => void outsideCalls(() => this.#sync()));
+    host.parts.onStop('alarms of edges', async () => this.#syncTimer.stop());
+    host.clusterParts.rpc.register(
+      edgeAlarmsContract,
+      { list: ({ rule }) => this.#list(rule), relay: ({ edge, request }) => this.#relay(edge, request) },
+      { id: 'node' },
+    );
+  }
+
+  /** Serves the channel of an edge. */
+  serve(received: AsyncIterable<unknown>, edge: Principal): AsyncIterable<HubMessage> {
+    const { clock, access } = this.#host.parts;
+    const { publish } = access.rightsOf(edge.name);
+    const messages = new PushQueue<HubMessage>(() => this.#close(mirror));
+    const parts = { edge, publish, openedMs: clock.wallMs(), partial: false, messages };
+    const mirror: Mirror = { ...parts, alarms: new Map(), responses: new Map() };
+    this.#mirrors.set(edge.name, mirror);
+    messages.push({ kind: 'start', publish });
+    const receiveAll = async (): Promise<void> => {
+      for await (const message of received) this.#receive(mirror, message);
+    };
+    void receiveAll()
+      .catch((error: unknown) => messages.fail(ClusterError.from(error, 'link-lost')))
+      .finally(() => this.#close(mirror));
+    return messages;
+  }
+
+  #close(mirror: Mirror): void {
+    mirror.messages?.end();
+    mirror.messages = undefined;
+    const error = new ClusterError('link-lost', `edge ${mirror.edge.name} lost its hub during the request`);
+    for (const response of mirror.responses.values()) response.reject(error);
+  }
+
+  #receive(mirror: Mirror, message: unknown): void {
+    const [kind, id] = [readField(message, 'kind'), readField(message, 'id')];
+    const response = typeof id === 'number' ? mirror.responses.get(id) : undefined;
+    if (kind === 'result') return response?.resolve(readField(message, 'value'));
+    if (kind === 'error') {
+      const [code, text] = [String(readField(message, 'code')), String(readField(message, 'text')).slice(0, 500)];
+      return response?.reject(new ClusterError(isErrorCode(code) ? code : 'remote', withoutCode(text)));
+    }
+    const [changed, ended] = [readField(message, 'changed'), readField(message, 'ended')];
+    if (kind !== 'alarms' || !Array.isArray(changed) || !Array.isArray(ended)) return;
+    mirror.partial = readField(message, 'partial') === true;
+    for (const one of ended.slice(0, 2 * edgeAlarmsMax)) {
+      if (Array.isArray(one)) mirror.alarms.delete(placeOf({ rule: String(one[0]), key: String(one[1]) }));
+    }
+    for (const one of changed.slice(0, edgeAlarmsMax)) this.#store(mirror, one);
+    // The hub must list alarms even if it has no rule of its own.
+    serveAlarms(this.#host);
+    if (mirror.alarms.size > 0) this.#syncTimer.set(this.#host.parts.clock.now() + syncIntervalMs);
+  }
+
+  #store(mirror: Mirror, input: unknown): Alarm | undefined {
+    const alarm = readEdgeAlarm(input, mirror.edge, mirror.publish);
+    if (alarm === undefined) return undefined;
+    const { alarms } = mirror;
+    if (!alarm.active) alarms.delete(placeOf(alarm));
+    else if (alarms.size < edgeAlarmsMax || alarms.has(placeOf(alarm))) alarms.set(placeOf(alarm), alarm);
+    else mirror.partial = true;
+    return alarm;
+  }
+
+  #list(rule: string | undefined): readonly EdgeAlarmList[] {
+    const { accounts } = this.#host.parts.access;
+    for (const edge of this.#mirrors.keys()) if (!accounts.has(edge)) this.#mirrors.delete(edge);
+    return Array.from(this.#mirrors, ([edge, { openedMs, alarms, partial }]) => ({
+      edge,
+      openedMs,
+      alarms: [...alarms.values()].filter((alarm) => alarm.rule === (rule ?? alarm.rule)),
+      partial,
+    }));
+  }
+
+  async #relay(edge: string, request: EdgeRequest): Promise<Alarm | boolean | null> {
+    const mirror = this.#mirrors.get(edge);
+    if (mirror?.messages === undefined) return null;
+    const [id, response] = [(this.#lastRequestId += 1), new Pending<unknown>()];
+    mirror.responses.set(id, response);
+    mirror.messages.push({ ...request, id });
+    try {
+      const result = await within(this.#host.parts.clock, edgeTimeoutMs, response.promise, `edge ${edge} is silent`);
+      if (request.kind === 'announced') return result === true;
+      const alarm = this.#store(mirror, result);
+      if (alarm === undefined) throw new ClusterError('protocol', `edge ${edge} has responded with no valid alarm`);
+      return alarm;
+    } finally {
+      mirror.responses.delete(id);
+    }
+  }
+
+  /** Acknowledges each alarm whose twin on the other side is acknowledged, as after a cut. Never rejects. */
+  async #sync(): Promise<void> {
+    const { clock, logger } = this.#host.parts;
+    const connected = [...this.#mirrors.values()].filter(({ messages }) => messages !== undefined);
+    const alarms = connected.flatMap((mirror) => [...mirror.alarms.values()]);
+    if (alarms.length === 0) return;
+    const onError = (error: unknown): void => logger.debug('an acknowledgement is copied later', { error });
+    try {
+      const { twins } = await findTwins(activeAlarms(this.#host), alarms);
+      await Promise.all(Array.from(twins, ([atEdge, own]) => this.#syncTwins(atEdge, own).catch(onError)));
+    } catch (error) {
+      onError(error);
+    }
+    this.#syncTimer.set(clock.now() + syncIntervalMs);
+  }
+
+  async #syncTwins(atEdge: Alarm, own: Alarm): Promise<void> {
+    // While a backlog is on its way, the hub can still have the alarm of an earlier episode.
+    if (atEdge.seen === own.seen || Math.abs(atEdge.raisedMs - own.raisedMs) > skewMsMax) return;
+    const { rule, key, edge = '', device = '' } = atEdge;
+    if (own.seen) {
+      const command = { wish: 'acknowledge', rule, key, id: toIdAtEdge(atEdge), by: own.by, note: own.note } as const;
+      return void (await this.#relay(edge, { kind: 'change', command }));
+    }
+    // Only an edge that may report for a device can end the reminders about it.
+    const principal = this.#mirrors.get(edge)?.edge;
+    const { product, id } = nameToRef(device);
+    const topic = reportTopic({ product, id: id.slice(principal?.scope.prefix?.length ?? 0) });
+    if (principal?.allows('edge-publish', topic) !== true) return;
+    const by = `${atEdge.by ?? 'somebody'} at ${edge}`.slice(-256);
+    await activeAlarms(this.#host).acknowledge({ rule, key, id: own.id, by, note: atEdge.note });
+  }
+}

@@ -1,0 +1,160 @@
+import { PushQueue } from '../../../base/collections/push-queue.js';
+import { ClusterError, readField } from '../../../base/errors.js';
+import { toHeapBytes } from '../../../base/heap-bytes.js';
+import { toJson } from '../../../base/plain-json.js';
+import { findTenant } from '../../../base/tenant-names.js';
+import { sleep } from '../../../base/time/waiting.js';
+import { matchesPattern, topicToSegments } from '../../../base/topic.js';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { eachPage } from '../../../host/operations/paging.js';
+import { placementOf } from '../../../state/placement/feature.js';
+import type { Alarm, AlarmDelivery } from '../api/rule-state.js';
+import { activeAlarms, readAlarmCommand } from '../cluster/cluster-alarms.js';
+import { peersContract } from '../cluster/peers-contract.js';
+import { addDeliveries } from '../receivers/add-deliveries.js';
+import { anyAlarmId, placeOf } from '../receivers/machine/message-queue.js';
+import { queueToRole } from '../receivers/stored-queue.js';
+import { alarmTopic } from '../state/alarm-topic.js';
+import type { AnnouncementQuery, EdgeMessage, EdgeRequest, HubMessage } from '../../edge/api/alarm-channel.js';
+import { edgeAlarmBytesMax, edgeAlarmsMax } from './edge-alarms-contract.js';
+
+const pollIntervalMs = 2000;
+/** How long the edge waits for its own message about an alarm. A `notify` step records it only after it was sent. */
+const announcementWaitMs = 3000;
+const announcementPollMs = 500;
+/** The rules of both sides make the same change within this time of each other. */
+const sameChangeMs = 5000;
+
+/**
+ * The edge's end of the alarm channel, for one connection to its hub. It sends the active alarms and their changes, and
+ * responds to the hub's requests.
+ *
+ * It polls the list of alarms. Events would not do: a rule with `to` publishes elsewhere, a muted alarm publishes
+ * nothing, and neither does the delivery of a message.
+ */
+export class AlarmSender {
+  readonly #node: HostNode;
+  readonly #messages = new PushQueue<EdgeMessage>();
+  /** The alarms that the hub has, by `placeOf`. */
+  readonly #sent = new Map<string, { readonly alarm: Alarm; readonly json: string }>();
+  #wasPartial: boolean | undefined;
+  #isEnded = false;
+
+  constructor(node: HostNode) {
+    this.#node = node;
+  }
+
+  /** Resolves when the channel has ended. */
+  async run(open: (messages: AsyncIterable<EdgeMessage>) => AsyncIterable<HubMessage>): Promise<void> {
+    try {
+      for await (const message of open(this.#messages)) {
+        if (message.kind === 'start') void outsideCalls(() => this.#poll(message.publish));
+        else void this.#respond(message);
+      }
+    } finally {
+      this.#isEnded = true;
+      this.#messages.end();
+    }
+  }
+
+  get #hasRules(): boolean {
+    return this.#node.rpc.instances(peersContract).length > 0;
+  }
+
+  async #poll(publish: readonly string[]): Promise<void> {
+    const { clock, logger } = this.#node.parts;
+    const mayPublish = ({ rule, key }: Alarm): boolean => {
+      const segments = topicToSegments(alarmTopic(rule, key));
+      return findTenant(rule) === undefined && publish.some((pattern) => matchesPattern(pattern, segments));
+    };
+    while (!this.#isEnded && publish.length > 0) {
+      try {
+        // On a slow line, changes are not queued but combined in a later message.
+        if (this.#hasRules && this.#messages.size === 0) await this.#sendChanges(mayPublish);
+      } catch (error) {
+        logger.debug('the alarms of this edge were not read for its hub; the next poll retries', { error });
+      }
+      await sleep(clock, pollIntervalMs);
+    }
+  }
+
+  async #sendChanges(mayPublish: (alarm: Alarm) => boolean): Promise<void> {
+    const { list } = activeAlarms(this.#node);
+    const found: Alarm[] = [];
+    let [isIncomplete, isMoving] = [false, false];
+    for await (const page of eachPage((after) => list({ after, limit: edgeAlarmsMax }))) {
+      found.push(...page.alarms.filter(mayPublish));
+      isIncomplete ||= page.partial;
+      isMoving ||= page.moving === true;
+      if (found.length > edgeAlarmsMax) break;
+    }
+    const listed = (await this.#addDeliveries(found.slice(0, edgeAlarmsMax))).map(limitSize);
+    const places = new Set(listed.map(placeOf));
+    // While keys move between nodes, an alarm that the list does not have may still be active.
+    const ended = [...this.#sent].filter(([place]) => !isMoving && !places.has(place));
+    for (const [place] of ended) this.#sent.delete(place);
+    const changed = listed.filter((alarm) => this.#sent.get(placeOf(alarm))?.json !== toJson(alarm));
+    for (const alarm of changed) this.#sent.set(placeOf(alarm), { alarm, json: toJson(alarm) });
+    const partial = isIncomplete || found.length > edgeAlarmsMax;
+    if (changed.length + ended.length === 0 && partial === this.#wasPartial) return;
+    this.#wasPartial = partial;
+    const endedKeys = ended.map(([, { alarm }]) => [alarm.rule, alarm.key] as const);
+    this.#messages.push({ kind: 'alarms', changed, ended: endedKeys, partial });
+  }
+
+  async #addDeliveries(alarms: readonly Alarm[]): Promise<readonly Alarm[]> {
+    if (alarms.length === 0) return alarms;
+    const page = { alarms, total: alarms.length, partial: false };
+    return (await addDeliveries(this.#node, await placementOf(this.#node), page)).alarms;
+  }
+
+  async #respond({ id, ...request }: EdgeRequest & { readonly id: number }): Promise<void> {
+    try {
+      this.#messages.push({ kind: 'result', id, value: await outsideCalls(() => this.#execute(request)) });
+    } catch (error) {
+      const { code, message } = ClusterError.from(error, 'internal');
+      this.#messages.push({ kind: 'error', id, code, text: message });
+    }
+  }
+
+  async #execute(request: EdgeRequest): Promise<Alarm | boolean> {
+    if (request.kind === 'announced') return this.#isAnnounced(request.query);
+    const { wish: action, ...alarmRequest } = readAlarmCommand(readField(request.command, 'wish'), request.command);
+    return limitSize(await activeAlarms(this.#node)[action](alarmRequest));
+  }
+
+  /** Whether a receiver or step of the same name has announced the same change here, or is about to. */
+  async #isAnnounced(query: AnnouncementQuery): Promise<boolean> {
+    const { rule, key, receiver, ageMs } = query;
+    const { bus, parts } = this.#node;
+    const [changedMs, untilMs] = [parts.clock.wallMs() - ageMs, parts.clock.now() + announcementWaitMs];
+    const { responders } = bus.explain(`${alarmTopic(rule, key)}/acknowledge`);
+    if (!responders.some(({ groups }) => groups.includes(`alarm/${rule}`))) return false;
+    const role = receiver === undefined ? queueToRole('rule', rule) : queueToRole('receiver', receiver);
+    if ((await placementOf(this.#node)).explain(role, '').owner === undefined) return false;
+    const times = { raisedMs: changedMs, atMs: changedMs };
+    const any = { id: anyAlarmId, rule, key, ...times, active: true, seen: false, value: null };
+    for (;;) {
+      const [alarm] = await this.#addDeliveries([{ ...any, change: 'raised', severity: 'info' }]);
+      if (alarm?.deliveries?.some((delivery) => covers(delivery, query, changedMs)) === true) return true;
+      if (parts.clock.now() >= untilMs) return false;
+      await sleep(parts.clock, announcementPollMs);
+    }
+  }
+}
+
+/** Whether the edge's newest message about an alarm makes the hub's message about its change at `changedMs` needless. */
+function covers(delivery: AlarmDelivery, { receiver, step, active }: AnnouncementQuery, changedMs: number): boolean {
+  const { state, change, failures, sentMs = -Infinity } = delivery;
+  const isSameSender = delivery.step === step && (receiver === undefined || delivery.receiver === receiver);
+  if (!isSameSender || failures > 0 || state === 'failed') return false;
+  // The end of an alarm must not follow the edge's message that it has begun again.
+  if (!active && change !== 'cleared') return sentMs > changedMs + sameChangeMs;
+  return active === (change !== 'cleared') && (state === 'waiting' || sentMs >= changedMs - sameChangeMs);
+}
+
+function limitSize(alarm: Alarm): Alarm {
+  // Half of the limit leaves room for a hub that measures the decoded alarm differently.
+  return toHeapBytes(alarm) > edgeAlarmBytesMax / 2 ? { ...alarm, value: null } : alarm;
+}

@@ -1,0 +1,115 @@
+import assert from 'node:assert/strict';
+import { packageVersion } from '../../../../src/base/version.js';
+import { listEdgesWire } from '../../../../src/features/edge/api/edge-info.js';
+import { healthOf } from '../../../../src/host/node-health.js';
+import { callWire } from '../../../../src/host/operations/call-nodes.js';
+import type { ClusterNode } from '../../../../src/node/cluster-node.js';
+import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { EdgeSite } from '../edge-site.js';
+
+const siteLost =
+  '{ kind: rule, name: site-lost, from: "/edge-state/{edge}", each: edge, alarm: { raise: value.state == "lost" } }';
+
+const listEdges = ({ rpc }: ClusterNode) => callWire(rpc, listEdgesWire, {}, {});
+const listFindings = (node: ClusterNode): string[] =>
+  healthOf(node)
+    .findings()
+    .flatMap(({ check, subject }) => (check === 'edge' ? subject : []));
+
+/** Returns the state of the edge, the findings of the hub's health check, and the keys of its alarms. */
+async function observe(site: EdgeSite): Promise<readonly unknown[]> {
+  const [[info], alarms] = [await site.settle(listEdges(site.hub)), await site.alarms('hub')];
+  return [info?.state, ...listFindings(site.hub), ...alarms.map(({ key }) => `alarm ${key}`)];
+}
+
+describe('the list of edges at a hub @slow', () => {
+  it('has the release, devices and last contact of an edge, and its backlog when it returns', async () => {
+    const site = new EdgeSite({ account: { quotas: { messagesPerSecondMax: 1 } } });
+    await site.start();
+    for (const id of ['k1', 'k2']) await site.report(`leak/${id}`, { wet: false }, 10_000);
+    const cutMs = site.nowMs;
+    await site.cut();
+    const [away] = await site.settle(listEdges(site.hub));
+    assert.deepEqual([away?.state, away?.release, away?.devices, away?.backlog], ['away', packageVersion, 2, 0]);
+    assert.ok(away !== undefined && away.lastSeenMs <= cutMs && away.lastSeenMs >= cutMs - 10_000);
+    for (let n = 0; n < 200; n += 1) await site.report('leak/k1', { n });
+    await site.mend();
+    const [back] = await site.settle(listEdges(site.hub));
+    assert.ok(back?.state === 'connected' && back.backlog !== undefined && back.backlog > 100);
+  });
+
+  it('reports a lost edge to the health check and to a rule, also after a restart, until it is back', async () => {
+    const site = new EdgeSite();
+    await site.start();
+    await site.apply('hub', siteLost);
+    await site.cut();
+    assert.deepEqual(await observe(site), ['away']);
+    await site.cluster.pass(30_000);
+    assert.deepEqual(await observe(site), ['lost', 'edge edge1', 'alarm edge1']);
+    site.cluster.kill('hub', 'reset');
+    await site.startHub();
+    await site.cluster.pass(40_000);
+    assert.deepEqual(await observe(site), ['lost', 'edge edge1', 'alarm edge1']);
+    await site.mend();
+    assert.deepEqual(await observe(site), ['connected']);
+  });
+
+  it('lets a new rule find an edge that is already lost, and forgets an edge without an account', async () => {
+    const site = new EdgeSite();
+    await site.start();
+    await site.cut();
+    await site.cluster.pass(60_000);
+    await site.apply('hub', siteLost);
+    await site.cluster.pass(5000);
+    assert.deepEqual(await observe(site), ['lost', 'edge edge1', 'alarm edge1']);
+    await site.settle(site.cluster.stop('hub'), 60_000);
+    const accounts = { other: 'the key of another edge' };
+    await site.settle(site.cluster.start('hub', { data: 'data', registry: true, accounts }), 60_000);
+    await site.cluster.pass(45_000);
+    assert.deepEqual(await observe(site), [undefined]);
+  });
+
+  it('waits for as long as an edge says that it may be away', async () => {
+    const site = new EdgeSite({ edge: { awayMax: '5m' } });
+    await site.start();
+    await site.cut();
+    await site.cluster.pass(200_000);
+    assert.deepEqual(await observe(site), ['away']);
+    await site.cluster.pass(70_000);
+    assert.deepEqual(await observe(site), ['lost', 'edge edge1']);
+  });
+
+  it('does not blame an edge for the downtime of its hub', async () => {
+    const site = new EdgeSite();
+    await site.start();
+    await site.settle(site.cluster.stop('hub'), 60_000);
+    await site.cluster.pass(200_000);
+    await site.startHub();
+    const states: unknown[] = [];
+    site.hub.bus.subscribe('/edge-state/*', ({ value }) => void states.push(Reflect.get(Object(value), 'state')));
+    await site.cluster.pass(60_000);
+    assert.deepEqual(states, ['connected']);
+  });
+
+  it('follows an edge to another node, and reports it once if it is lost together with that node', async () => {
+    const cluster = new SimCluster(3, ['a', 'b', 'c', 'edge']);
+    const key = 'the key of the first edge';
+    for (const name of ['a', 'b', 'c']) {
+      await cluster.settle(cluster.start(name, { seeds: ['a:7700'], data: 'data', accounts: { edge: key } }), 60_000);
+    }
+    const edge = { hub: ['a:7700', 'b:7700'], key };
+    await cluster.settle(cluster.start('edge', { data: 'data', label: 'edge', seeds: [], edge }), 60_000);
+    await cluster.pass(5000);
+    const read = async (): Promise<readonly string[]> => [
+      ...(await cluster.settle(listEdges(cluster.node('c')))).map(({ state, node }) => `${state} ${node}`),
+      ...cluster.running.flatMap((name) => listFindings(cluster.node(name))),
+    ];
+    cluster.kill('a', 'silent');
+    await cluster.pass(120_000);
+    assert.deepEqual(await read(), ['connected b']);
+    for (const name of ['edge', 'b']) cluster.kill(name, 'silent');
+    await cluster.settle(cluster.start('a', { seeds: ['c:7700'], data: 'data', accounts: { edge: key } }), 60_000);
+    await cluster.pass(150_000);
+    assert.deepEqual(await read(), ['lost b', 'edge edge']);
+  });
+});

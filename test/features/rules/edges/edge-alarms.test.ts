@@ -1,0 +1,168 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { toJson } from '../../../../src/base/plain-json.js';
+import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.js';
+import type { Alarm, AlarmPage } from '../../../../src/features/rules/api/rule-state.js';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
+import { readEdgeAlarm } from '../../../../src/features/rules/edges/read-edge-alarm.js';
+import { alarmsContract } from '../../../../src/features/rules/operations.js';
+import { HttpClient, type HttpRequest } from '../../../../src/io/http-client/http-client.js';
+import { sentToText } from '../../../console/sent-text.js';
+import type { PairOptions } from '../../edge/edge-pair.js';
+import { EdgeSite, leakRule } from '../../edge/edge-site.js';
+
+const sides = ['hub', 'edge'] as const;
+const toLine = ({ rule, key, edge, seen }: Alarm): string =>
+  [rule, key, edge, seen && 'seen'].filter(Boolean).join(' ');
+
+async function openSite(options?: PairOptions): Promise<EdgeSite> {
+  const site = new EdgeSite(options);
+  await site.start();
+  return site;
+}
+
+async function lines(site: EdgeSite, side: 'hub' | 'edge'): Promise<readonly string[]> {
+  return (await site.alarms(side)).map(toLine);
+}
+
+describe('the alarms of an edge at its hub @slow', () => {
+  it('are listed, acknowledged and cleared at a hub that has no rule, under the names of the hub', async () => {
+    const site = await openSite({ account: { prefix: '/hall' } });
+    await site.apply('edge', leakRule());
+    await site.report('leak/k1', { wet: true }, 5000);
+    const service = site.hub.rpc.client(alarmsContract);
+    const { alarms, total } = await site.settle(service.list({}));
+    assert.deepEqual([alarms.map(toLine), alarms.map(alarmToDevice), total], [['leak k1 edge1'], ['leak/hall/k1'], 1]);
+    await site.settle(service.acknowledge({ rule: 'leak', key: 'k1', id: alarms[0]?.id, by: 'ann' }));
+    assert.deepEqual([await lines(site, 'hub'), await lines(site, 'edge')], [['leak k1 edge1 seen'], ['leak k1 seen']]);
+    await site.settle(service.clear({ rule: 'leak', key: 'k1' }));
+    assert.deepEqual([await lines(site, 'hub'), await lines(site, 'edge')], [[], []]);
+  });
+
+  it('stay listed during a cut, in which they cannot be changed, and are corrected afterwards', async () => {
+    const site = await openSite();
+    await site.apply('edge', leakRule());
+    await site.report('leak/k1', { wet: true }, 5000);
+    await site.cut();
+    await site.report('leak/k1', { wet: false });
+    await site.report('leak/k2', { wet: true });
+    assert.deepEqual(await lines(site, 'hub'), ['leak k1 edge1']);
+    const acknowledged = clusterAlarms(site.hub).acknowledge({ rule: 'leak', key: 'k1' });
+    await assert.rejects(site.settle(acknowledged), { code: 'unavailable', message: /edge1 is not connected/ });
+    await site.mend();
+    assert.deepEqual(await lines(site, 'hub'), ['leak k2 edge1']);
+  });
+
+  it('are listed once if the hub has them too, on pages of any size', async () => {
+    const site = await openSite();
+    await site.apply('hub', leakRule(), leakRule(undefined, 'a-hub'));
+    await site.apply('edge', leakRule(), leakRule(undefined, 'b-edge'));
+    for (const id of ['k1', 'k2']) await site.report(`leak/${id}`, { wet: true }, 3000);
+    const expected = ['a-hub k1', 'a-hub k2', 'b-edge k1 edge1', 'b-edge k2 edge1', 'leak k1 edge1', 'leak k2 edge1'];
+    for (const limit of [1, 2, 3, 100]) {
+      const found: string[] = [];
+      for (let after: string | undefined = ''; after !== undefined;) {
+        const page: AlarmPage = await site.settle(clusterAlarms(site.hub).list({ after, limit }));
+        assert.equal(page.total, expected.length);
+        found.push(...page.alarms.map(toLine));
+        after = page.next;
+      }
+      assert.deepEqual(found, expected);
+    }
+  });
+
+  it('share their acknowledgement with those of the hub, also across a cut', async () => {
+    const site = await openSite();
+    for (const side of sides) await site.apply(side, leakRule());
+    for (const id of ['k1', 'k2', 'k3', 'k4']) await site.report(`leak/${id}`, { wet: true }, 3000);
+    const acknowledge = (side: 'hub' | 'edge', key: string): Promise<Alarm> =>
+      site.settle(clusterAlarms(site[side]).acknowledge({ rule: 'leak', key }));
+    await acknowledge('hub', 'k1');
+    assert.equal((await lines(site, 'edge'))[0], 'leak k1 seen');
+    await site.cut();
+    await acknowledge('hub', 'k2');
+    await acknowledge('edge', 'k3');
+    await site.mend();
+    for (const side of sides) {
+      assert.deepEqual(
+        (await site.alarms(side)).map(({ seen }) => seen),
+        [true, true, true, false],
+      );
+    }
+  });
+
+  it('are limited to what the account may publish, and to valid ones', async () => {
+    const site = await openSite({ account: { publish: ['/device/**', '/alarm/leak/*'], devices: ['leak/k1'] } });
+    await site.apply('edge', leakRule(), leakRule(undefined, 'private'));
+    for (const id of ['k1', 'k2']) await site.report(`leak/${id}`, { wet: true }, 3000);
+    assert.deepEqual(await lines(site, 'hub'), ['leak k1 edge1']);
+    const [[alarm], edge] = [await site.alarms('edge'), site.hub.parts.access.principalOf('edge1')];
+    const mistakes = [{ severity: 'x' }, { deliveries: 1 }, { tenant: 'acme' }, { rule: 'tenant--acme.leak' }];
+    assert.notEqual(readEdgeAlarm(alarm, edge, ['/alarm/**']), undefined);
+    for (const mistake of mistakes) {
+      assert.equal(readEdgeAlarm({ ...alarm, ...mistake }, edge, ['/alarm/**']), undefined, toJson(mistake));
+    }
+  });
+});
+
+for (const [way, toDocuments] of [
+  [
+    'a receiver',
+    (url: string) => [leakRule(), `{ kind: receiver, name: ops, webhook: { url: "${url}" }, groupWait: 1s }`],
+  ],
+  [
+    'a notify step',
+    (url: string) => [leakRule(undefined, 'leak', `notify: { webhook: "${url}", text: "{alarm.change}" }`)],
+  ],
+] as const) {
+  describe(`the messages of ${way} with the same rule at a hub and its edge @slow`, () => {
+    let messages: string[];
+    let failingPath: string | undefined;
+    beforeEach(() => {
+      [messages, failingPath] = [[], undefined];
+      mock.method(HttpClient.prototype, 'request', async ({ path, body }: HttpRequest) => {
+        if (path !== failingPath) messages.push(`${path} ${/raised|cleared/.exec(sentToText(body ?? ''))?.[0]}`);
+        return { status: path === failingPath ? 500 : 200, contentType: '', text: '', bytes: new Uint8Array() };
+      });
+    });
+    afterEach(() => mock.reset());
+
+    async function openWith(edgeDocuments: readonly string[] = toDocuments('http://web/edge')): Promise<EdgeSite> {
+      const site = await openSite();
+      await site.apply('hub', ...toDocuments('http://web/hub'));
+      await site.apply('edge', ...edgeDocuments);
+      return site;
+    }
+
+    it('are sent once', async () => {
+      const site = await openWith();
+      await site.report('leak/k1', { wet: true }, 400_000);
+      await site.report('leak/k1', { wet: false }, 400_000);
+      assert.deepEqual(messages, ['/edge raised', '/edge cleared']);
+    });
+
+    it('are sent by the hub if the edge has nobody to notify', async () => {
+      const site = await openWith([leakRule()]);
+      await site.report('leak/k1', { wet: true }, 400_000);
+      await site.report('leak/k1', { wet: false }, 400_000);
+      assert.deepEqual(messages, ['/hub raised', '/hub cleared']);
+    });
+
+    it('are sent by the hub if the edge fails to send them', async () => {
+      const site = await openWith();
+      failingPath = '/edge';
+      await site.cluster.pass(60_000);
+      await site.report('leak/k1', { wet: true }, 40_000);
+      assert.deepEqual(messages, ['/hub raised']);
+    });
+
+    it('end with the end of an alarm that lay inside a cut', async () => {
+      const site = await openWith();
+      await site.cut();
+      await site.report('leak/k1', { wet: true }, 400_000);
+      await site.report('leak/k1', { wet: false }, 400_000);
+      await site.mend(400_000);
+      assert.match(messages.at(-1) ?? '', /cleared/);
+    });
+  });
+}
