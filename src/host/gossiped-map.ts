@@ -8,6 +8,8 @@ import type { StateTable } from '../io/storage/state-store.js';
 import { createExemptTable } from '../io/storage/state/exempt-table.js';
 import type { HostNode } from './host-node.js';
 
+type MapNode = Pick<HostNode, 'name' | 'rpc' | 'parts'>;
+
 const comparePeriodMs = 5000;
 
 /** The part of a gossiped map that its owner supplies: the in-memory entries and the messages to peers. */
@@ -53,7 +55,7 @@ interface MapParts<Entry> {
  * periodic round.
  */
 export class GossipedMap<Entry> {
-  readonly #node: HostNode;
+  readonly #node: MapNode;
   readonly #parts: MapParts<Entry>;
   readonly #log: LimitedLog;
   readonly #table: StateTable | undefined;
@@ -67,7 +69,7 @@ export class GossipedMap<Entry> {
   #round = 0;
   #isStopped = false;
 
-  constructor(node: HostNode, parts: MapParts<Entry>) {
+  constructor(node: MapNode, parts: MapParts<Entry>) {
     this.#node = node;
     this.#parts = parts;
     this.#log = new LimitedLog(node.parts.logger, node.parts.clock, parts.warningsPerMinute);

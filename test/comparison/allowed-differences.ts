@@ -150,6 +150,18 @@ export const routineDifferences: readonly AllowedDifference[] = [
   },
 ];
 
+/** What may differ between devices that connect directly and the same devices behind an edge. */
+export const edgeDifferences: readonly AllowedDifference[] = [
+  ...routineDifferences,
+  { name: 'a repeat', masks: [withoutRepeats(/^tanks\/bridged/)] },
+  // The reports of the tanks often have no field for their alarm, and a restart resets the count of those.
+  { name: 'counters and sizes', masks: [withoutFields(/^GET rules/, /^unknown$/)] },
+  {
+    name: 'where a device is connected',
+    masks: [without(/^GET (clients|edges)/), withoutFields(/^GET (devices|alarms)/, /^edge$/)],
+  },
+];
+
 /** Applies all masks. The lists of the final queries are then sorted, because their order follows times and nodes. */
 export function mask(
   observations: Observations,

@@ -1,8 +1,9 @@
 import { SeededRandom } from '../../src/base/random.js';
-import { routineDifferences } from './allowed-differences.js';
+import { edgeDifferences, routineDifferences } from './allowed-differences.js';
 import type { Comparison } from './compare.js';
 import { drawEvents } from './routine-events.js';
 import { allWorkloads } from './workloads/all-workloads.js';
+import { tanks } from './workloads/tanks.js';
 
 /** Consecutive seeds put different events into the same day, so that they can share its calm run. */
 const seedsPerDay = 4;
@@ -17,5 +18,18 @@ export const routine: Comparison = {
   },
 };
 
+export const edge: Comparison = {
+  name: 'edge',
+  summary: 'devices at the cluster on a calm day, and behind its edge with cuts and routine events',
+  allowed: edgeDifferences,
+  createSides(seed) {
+    const day = Math.ceil(seed / seedsPerDay);
+    return [
+      { seed: day, workloads: [tanks('direct')], events: [] },
+      { seed: day, workloads: [tanks('at the edge')], events: drawEvents(new SeededRandom(seed).fork('events')) },
+    ];
+  },
+};
+
 /** What `npm run compare` runs. Each must show no difference with any seed. */
-export const comparisons: readonly Comparison[] = [routine];
+export const comparisons: readonly Comparison[] = [routine, edge];

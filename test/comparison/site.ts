@@ -148,7 +148,9 @@ export class Site {
   }
 
   #startNode(name: string): Promise<ClusterNode> {
-    const accounts = { hall: { key: edgeKey, publish: ['/device/**'], answer: ['/device/*/*/command/*'] } };
+    const accounts = {
+      hall: { key: edgeKey, publish: ['/device/**', '/alarm/**'], answer: ['/device/*/*/command/*'] },
+    };
     return this.sim.start(name, {
       ...this.#memberOptions(),
       data: '/data',

@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { silentLogger } from '../../src/base/logger.js';
+import { listEdgesWire } from '../../src/features/edge/api/edge-info.js';
+import { callWire } from '../../src/host/operations/call-nodes.js';
 import * as today from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
 import { CutProxy } from '../servers/cut-proxy.js';
@@ -128,3 +130,54 @@ describe('an edge whose hub has the release 23bcc59', function suite() {
     assert.ok(warnings.includes('the node of the hub does not answer, so this edge moves on'));
   });
 });
+
+for (const newer of ['hub', 'edge'] as const) {
+  describe(`an edge link with the release 0.3.0, where the ${newer} is newer`, function suite() {
+    this.timeout(240_000);
+    const nodes: today.ClusterNode[] = [];
+    let folder: string;
+    before(function prepare() {
+      folder = mkdtempSync(join(tmpdir(), 'edge-links-'));
+      needRelease(this, '5702b6459');
+    });
+    after(async () => {
+      for (const node of nodes.toReversed()) await node.stop();
+      rmSync(folder, { recursive: true });
+    });
+
+    it('gives the reports to a rule of the hub although the edge has one of that name', async () => {
+      const old: typeof today = await import(pathToFileURL(join(buildRelease('5702b6459'), 'dist/index.js')).href);
+      const [ofHub, ofEdge] = newer === 'hub' ? [today, old] : [old, today];
+      const warnings: string[] = [];
+      const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+      const from = '/device/leak/{device}/message/property/report';
+      const text = `{ kind: rule, name: leak, from: "${from}", each: device, alarm: { raise: value.properties.wet } }`;
+      const start = async (release: typeof today, name: string, more: today.NodeOptions) => {
+        const alone = { name, label: name, port: 0, seeds: [], logger, data: join(folder, name), registry: true };
+        const node = release.createNode({ ...alone, ...more });
+        nodes.push(node);
+        await node.start();
+        await node.resources.wait((await node.resources.apply([{ file: 'leak.yaml', text }])).revision);
+        return node;
+      };
+      const accounts = { hall: { key, publish: ['/device/**'] } };
+      const hub = await start(ofHub, 'center', { key: 'the key of the cluster', accounts });
+      const edge = await start(ofEdge, 'hall', { edge: { hub: [hub.address], key } });
+      await eventually('the hub raises its alarm', async () => {
+        edge.bus.publish(from.replace('{device}', 'k1'), { properties: { wet: true } });
+        return (await ofHub.clusterAlarms(hub).list()).total === 1;
+      });
+      assert.deepEqual(await edge.streams.list(), []);
+      assert.deepEqual(
+        warnings.filter((warning) => /edge|hub/.test(warning)),
+        [],
+      );
+      if (newer === 'edge') return;
+      const listed = await callWire(hub.rpc, listEdgesWire, {}, {});
+      assert.deepEqual(
+        listed.map(({ edge: name, state, release }) => [name, state, release]),
+        [['hall', 'connected', undefined]],
+      );
+    });
+  });
+}

@@ -83,7 +83,9 @@ export class EdgeDirectory {
     const { rpc } = host.clusterParts;
     this.#host = host;
     this.#startedMs = host.parts.clock.now();
-    this.#map = new GossipedMap<EdgeRecord>(host, {
+    // The directory starts before the node runs, when `host.rpc` would still throw.
+    const self = { name: host.name, rpc, parts: host.parts };
+    this.#map = new GossipedMap<EdgeRecord>(self, {
       table: 'edges-1',
       peers: { service: edgesContract.name, method: 'merge' },
       logLines: {

@@ -11,7 +11,7 @@ import { peersContract } from './peers-contract.js';
  * with state, or has an edge that does.
  */
 export const serveAlarms = perNode('service of alarms', (host) => {
-  const { rpc } = host;
+  const { rpc } = host.clusterParts;
   const alarms = withEdgeAlarms(rpc, activeAlarms(host));
   const list: typeof alarms.list = async (query) => {
     const page = await alarms.list(query);

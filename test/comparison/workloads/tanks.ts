@@ -1,0 +1,84 @@
+import { readField } from '../../../src/base/errors.js';
+import { MqttDevice } from '../mqtt-device.js';
+import { dayMs, type Workload, type WorkloadContext } from '../workload.js';
+import { spread } from './activity.js';
+import { recordStream } from './devices.js';
+
+const ids = ['t1', 't2', 't3'];
+const reports = '/device/tank/*/message/property/report';
+/** A report can wait this long for a failover, which delays the time of its alarm in any cluster. */
+const failoverMs = 20_000;
+
+/** Both sides have a rule and a bridge of the same name. Their histories have different names. */
+function toResources(side: 'hub' | 'edge'): string {
+  const nodes = side === 'hub' ? 'nodes: { role: server }, ' : '';
+  const from = reports.replace('*', '{device}');
+  return `
+{ kind: history, name: at-${side}, products: [tank] }
+---
+{ kind: stream, name: reports, topics: ['${reports}'] }
+---
+{ kind: stream, name: changes, topics: [/changes/*] }
+---
+{ kind: rule, name: full, ${nodes}from: '${from}', each: device, alarm: { raise: value.properties.full }, to: '/changes/{key}' }
+---
+{ kind: bridge, name: web, ${nodes}server: 'http://web/${side}', forwards: ['${reports}'] }
+`;
+}
+
+/**
+ * Tanks that report to the cluster directly, or to its edge. Each says only once that it is full or no longer is. The
+ * line to the edge is cut for so long that both sides close their connection.
+ */
+export function tanks(place: 'direct' | 'at the edge'): Workload {
+  return {
+    name: 'tanks',
+    resources: toResources('hub'),
+    edgeResources: toResources('edge'),
+    subjects: { device: ids.map((id) => `tank/${id}`) },
+    start(context) {
+      const { site, record } = context;
+      const isAtEdge = place !== 'direct';
+      const devices = ids.map((clientId) => new MqttDevice(site, { clientId, reconnectMs: 1000, isAtEdge }));
+      return {
+        prepare: async () => void (await Promise.all(devices.map((device) => device.switchOn()))),
+        run: async () => void (await Promise.all([cutLine(context), ...devices.map((one) => runTank(context, one))])),
+        async finish() {
+          await recordStream(context, 'reports');
+          await recordChanges(context);
+          for (const { body } of site.web.requests.filter(({ path }) => path === '/hub')) {
+            for (const message of [body].flat()) {
+              const report = readField(message, 'value') ?? message;
+              record(`bridged from ${String(readField(report, 'device'))}`, readField(report, 'properties'));
+            }
+          }
+        },
+      };
+    },
+  };
+}
+
+function runTank(context: WorkloadContext, tank: MqttDevice): Promise<void> {
+  const id = tank.client.clientId;
+  return spread(context, id, 30, (n, random) => {
+    const change = random.below(5) === 0 ? { full: random.below(2) === 0 } : {};
+    return tank.publish(`tank/${id}/report`, { n, ...change }, 2);
+  });
+}
+
+async function cutLine({ site, random }: WorkloadContext): Promise<void> {
+  const times = random.fork('cut');
+  await site.sleep(times.below(dayMs / 2));
+  site.sim.network.faults.isolate('edge');
+  await site.sleep(40_000 + times.below(40_000));
+  site.sim.network.faults.heal();
+}
+
+async function recordChanges({ site, record }: WorkloadContext): Promise<void> {
+  const stream = await site.app.streams.open('changes');
+  for await (const { topic, value: alarm } of stream.read({ untilNow: true, onGap: () => undefined })) {
+    const report = readField(alarm, 'value');
+    const lateMs = Number(readField(alarm, 'atMs')) - Number(readField(report, 'timeMs'));
+    record(topic, [readField(alarm, 'change'), readField(report, 'properties'), Math.abs(lateMs) < failoverMs]);
+  }
+}
