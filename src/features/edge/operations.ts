@@ -1,4 +1,3 @@
-import pc from 'picocolors';
 import { timeToText } from '../../base/date-text.js';
 import { escapeControls } from '../../base/log-text.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
@@ -33,8 +32,8 @@ export const operations = [
 
 function edgeToLine({ edge, state, node, lastSeenMs, backlog, release, devices }: EdgeInfo): string {
   const parts = [
-    pc.cyan(edge),
-    state === 'lost' ? pc.red(state) : state,
+    edge,
+    state,
     state === 'connected' ? `at ${node}` : `last seen ${timeToText(lastSeenMs)}`,
     `devices: ${devices}`,
     backlog !== undefined && `backlog: ${backlog}`,

@@ -33,8 +33,10 @@ export interface EdgeConnection {
 
 interface Link {
   readonly edge: string;
-  /** The edge's last status, with its time of arrival. An edge of 0.3.0 or earlier sends none. */
-  status: (EdgeStatus & { readonly lastSeenMs: number }) | undefined;
+  /** The edge's last status. An edge of 0.3.0 or earlier sends none. */
+  status: EdgeStatus | undefined;
+  /** When bytes last arrived from the edge, as far as the periodic checks have seen. */
+  lastSeenMs: number;
   /** The last known number of devices, which outlasts the channel that has reported them. */
   devices: number;
 }
@@ -132,7 +134,7 @@ export class EdgeDirectory {
 
   /** Records that an edge has opened its live link on this node. */
   connect(edge: string): EdgeConnection {
-    const link: Link = { edge, status: undefined, devices: 0 };
+    const link: Link = { edge, status: undefined, lastSeenMs: this.#nowMs, devices: 0 };
     this.#links.set(edge, link);
     this.#claim(link);
     const findOwn = (): EdgeRecord | undefined =>
@@ -142,7 +144,7 @@ export class EdgeDirectory {
     return {
       setStatus: (status) => {
         const before = this.#records.get(edge);
-        link.status = { ...status, lastSeenMs: this.#nowMs };
+        link.status = status;
         const record = findOwn();
         const hasChanged = before?.release !== status.release || before?.awayMaxMs !== status.awayMaxMs;
         if (record !== undefined && hasChanged) this.#write(record);
@@ -172,7 +174,10 @@ export class EdgeDirectory {
   #findWithFigures(link: Link): EdgeRecord | undefined {
     const record = this.#records.get(link.edge);
     link.devices = countEdgeDevices(this.#host, link.edge) ?? link.devices;
-    return record && { ...record, lastSeenMs: this.#nowMs, ...link.status, devices: link.devices };
+    for (const { quietMs } of this.#host.clusterParts.links.connectionsOf(link.edge)) {
+      link.lastSeenMs = Math.max(link.lastSeenMs, this.#nowMs - Math.round(quietMs));
+    }
+    return record && { ...record, ...link.status, lastSeenMs: link.lastSeenMs, devices: link.devices };
   }
 
   #checkAll(): void {
@@ -183,7 +188,7 @@ export class EdgeDirectory {
       const { edge, state, node, lastSeenMs, awayMaxMs } = record;
       const link = this.#links.get(edge);
       if (link !== undefined) {
-        // Keeps the number of devices up to date for the end of the link.
+        // Keeps the figures up to date for the end of the link.
         this.#findWithFigures(link);
         if (state !== 'connected') this.#claim(link);
       } else if (state === 'connected') {

@@ -25,20 +25,20 @@ export interface StatusParts {
 
 const statusPeriodMs = 10_000;
 
-/** Sends the status of this edge now and in each period, until the returned function is called. */
+/** Sends the status of this edge now and when it has changed, until the returned function is called. */
 export function sendStatus(parts: StatusParts, send: (message: StatusMessage) => void): CancelTimer {
   const { awayMaxMs, streams, clock, logger } = parts;
   const status = { kind: 'status', release: packageVersion, awayMaxMs } as const;
-  const sendWithBacklog = (): void =>
-    void streams.list().then(
-      (infos) => send({ ...status, backlog: infos.reduce((sum, info) => sum + countWaiting(info), 0) }),
-      (error: unknown) => {
-        logger.debug('the hub is not told the backlog of this edge', { error });
-        send(status);
-      },
-    );
-  sendWithBacklog();
-  return every(clock, statusPeriodMs, sendWithBacklog);
+  let sentBacklog: number | undefined;
+  const sendIfChanged = async (): Promise<void> => {
+    const backlog = (await streams.list()).reduce((sum, info) => sum + countWaiting(info), 0);
+    if (backlog !== sentBacklog) send({ ...status, backlog });
+    sentBacklog = backlog;
+  };
+  const check = (): void =>
+    void sendIfChanged().catch((error: unknown) => logger.debug('the status of this edge is sent later', { error }));
+  check();
+  return every(clock, statusPeriodMs, check);
 }
 
 function countWaiting({ name, first = 0, next = 0, consumers = [], upstream = [] }: StreamInfo): number {

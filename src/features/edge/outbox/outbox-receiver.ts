@@ -146,7 +146,8 @@ export class OutboxReceiver {
         return 'the hub has not read the labels of its devices yet';
       }
     }
-    return void this.#link.drop(topic, cause);
+    this.#link.drop(topic, cause);
+    return undefined;
   }
 
   /** Responds in the order of arrival. Events whose outcomes are known together share a receipt. */

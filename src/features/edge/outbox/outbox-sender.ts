@@ -158,7 +158,8 @@ export class OutboxSender {
     const { streams, clock, progress } = this.#parts;
     const { id, next = 1, consumers = [] } = await streams.hostOf(outboxStream).sourceInfo(outboxStream);
     const stream = await streams.open(outboxStream);
-    if (signal.aborted) return;
+    const isEnded = (): boolean => signal.aborted;
+    if (isEnded()) return;
     this.#storedSequence = (consumers.find(({ name }) => name === consumer)?.position ?? 1) - 1;
     const isKnown = progress.log === id && progress.sequence < next;
     progress.sequence = Math.max(this.#storedSequence, isKnown ? progress.sequence : 0);
@@ -169,11 +170,11 @@ export class OutboxSender {
     const from = { sequence: progress.sequence + 1 };
     for await (const event of stream.read({ from, signal, onGap: (gap) => this.#onGap(gap) })) {
       const bytes = toHeapBytes(event.value);
-      while (!signal.aborted && this.#mustWait(bytes)) {
+      while (!isEnded() && this.#mustWait(bytes)) {
         // A hub that sends no receipts never wakes this loop, so it polls too.
         await waitFor(clock, 100, (wake) => this.#responses.add(wake));
       }
-      if (signal.aborted) return;
+      if (isEnded()) return;
       this.#sendEvent(event, bytes);
     }
   }

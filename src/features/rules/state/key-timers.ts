@@ -101,13 +101,7 @@ export class KeyTimers {
       return void store.wakes.add(key, nowMs + timerGraceMs / 2);
     }
     if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
-    const delayedUntilMs = this.#delayedUntilMs?.get(key) ?? 0;
-    // The second condition keeps a clock that was set back from prolonging the wait.
-    if (nowMs < delayedUntilMs && delayedUntilMs - nowMs <= delayedWaitMsMax) {
-      return void store.wakes.add(key, delayedUntilMs);
-    }
-    this.#delayedUntilMs?.delete(key);
-    const waitMs = this.#findWaitMs(nowMs, mayYield);
+    const waitMs = this.#findDelayedWaitMs(key, nowMs) ?? this.#findWaitMs(nowMs, mayYield);
     if (waitMs > 0) return void store.wakes.add(key, nowMs + waitMs);
     const state = store.find(slot, key);
     // Entries of the timer queue are never cancelled, so this one may be stale.
@@ -118,6 +112,15 @@ export class KeyTimers {
     scheduler?.close();
     store.save(slot, state);
     this.#deps.changed(nowMs);
+  }
+
+  /** Returns how long the timers of a key must still wait for delayed events, if they must. */
+  #findDelayedWaitMs(key: string, nowMs: number): number | undefined {
+    const waitMs = (this.#delayedUntilMs?.get(key) ?? nowMs) - nowMs;
+    // The second condition keeps a clock that was set back from prolonging the wait.
+    if (waitMs > 0 && waitMs <= delayedWaitMsMax) return waitMs;
+    this.#delayedUntilMs?.delete(key);
+    return undefined;
   }
 
   /** Returns how long a timer must wait for budget steps or outbox capacity. */

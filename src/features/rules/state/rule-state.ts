@@ -237,8 +237,7 @@ export class RuleState {
    */
   take(slot: OwnedSlot, forwarded: ForwardedEvent): boolean {
     const { key, event, id } = forwarded;
-    const takenMs = Math.min(forwarded.takenMs, findReceivedMs(event) ?? Infinity);
-    if (takenMs < forwarded.takenMs) this.#timers.awaitDelayedEvents(key, takenMs, this.time.now());
+    const takenMs = this.#noteEventTime(forwarded);
     const { store } = this;
     const { monitor, scheduler } = this.#deps;
     if (this.isDeferredToBackfill?.(event) === true) {
@@ -271,6 +270,14 @@ export class RuleState {
     }
     this.scheduleWrite();
     return !isSkipped;
+  }
+
+  /** Returns the time at which an event counts. If it has waited at an edge, the timers of its key wait for the rest. */
+  #noteEventTime({ key, event, takenMs }: ForwardedEvent): number {
+    const receivedMs = findReceivedMs(event);
+    if (receivedMs === undefined || receivedMs >= takenMs) return takenMs;
+    this.#timers.awaitDelayedEvents(key, receivedMs, this.time.now());
+    return receivedMs;
   }
 
   /** Reports a late event. Returns true if it counts as skipped. */

@@ -31,7 +31,7 @@ describe('the list of edges at a hub @slow', () => {
     await site.cut();
     const [away] = await site.settle(listEdges(site.hub));
     assert.deepEqual([away?.state, away?.release, away?.devices, away?.backlog], ['away', packageVersion, 2, 0]);
-    assert.ok(away !== undefined && away.lastSeenMs <= cutMs && away.lastSeenMs >= cutMs - 10_000);
+    assert.ok(away !== undefined && Math.abs(away.lastSeenMs - cutMs) < 5000);
     for (let n = 0; n < 200; n += 1) await site.report('leak/k1', { n });
     await site.mend();
     const [back] = await site.settle(listEdges(site.hub));
