@@ -93,6 +93,7 @@ export function edgeHandlers(
   // node may forbid.
   const allowsRecordExtension = codec.createEncoder(new Set()).takesPacked === true;
   const preEncode: Preparation = (message) => preEncodeMessage(message, allowsRecordExtension);
+  const hub = { host, directory };
   const uploadLimitsOf = createUploadLimitsFinder(host);
   return {
     plan: ({ offered }, context) => {
@@ -104,24 +105,13 @@ export function edgeHandlers(
       // The edge may open this channel because its previous connection has died without the hub noticing. Ask all hub
       // nodes to check their connections to this edge, so that they stop routing requests to a dead one.
       void announceCarrier(host, edge);
-      return serveLive(
-        messages,
-        { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) },
-        { host, directory },
-      );
+      return serveLive(messages, { bus, logger, metrics, groupsOf, edge, quotas: quotasOf(context) }, hub);
     }),
     calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(preEncode, (messages, context) => {
       const { caller: edge } = context;
       const principal = authorizeEdge(context);
-      return carryCalls(messages, {
-        rpc,
-        logger,
-        edge,
-        peer: edge,
-        principal,
-        quotas: quotasOf(context),
-        running: callChannelClosers,
-      });
+      const quotas = quotasOf(context);
+      return carryCalls(messages, { rpc, logger, edge, peer: edge, principal, quotas, running: callChannelClosers });
     }),
     devices: (states, context) => receiveStates(states, authorizeEdge(context)),
     alarms: (messages, context) => serveAlarmChannel(host, messages, authorizeEdge(context)),

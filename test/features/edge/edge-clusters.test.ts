@@ -58,7 +58,7 @@ describe('edges of one hub', () => {
     const hub = await cluster.settle(cluster.start('hub', { data: 'data', accounts }));
     await cluster.settle(hub.streams.define('all', collected));
     const seen: string[] = [];
-    hub.bus.subscribe('/**', ({ topic }) => seen.push(topic));
+    hub.bus.subscribe('/**/device/**', ({ topic }) => seen.push(topic));
     for (const name of ['e1', 'e2']) {
       await startEdge(cluster, name, name);
       const { streams, bus } = cluster.node(name);

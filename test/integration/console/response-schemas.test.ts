@@ -57,8 +57,8 @@ describe('the OpenAPI document', function document() {
     await check('live?topic=/a', undefined, /"n0"/, () => node.bus.publish('/a', 1));
     await node.objects.define('type', { state: { count: 0 }, methods: { method: ({ state }) => (state.count += 1) } });
     await check('objects/{type}/{method}', { key: 'a' });
-    for (const path of ['edges', 'objects', 'objects/{type}?key=a', 'explain?topic=/a', 'receivers?topic=/a'])
-      await check(path);
+    await check('edges');
+    for (const path of ['objects', 'objects/{type}?key=a', 'explain?topic=/a', 'receivers?topic=/a']) await check(path);
   }
 
   async function checkResources(): Promise<void> {

@@ -68,8 +68,9 @@ export async function* listCurrentTopics(
       yield* page.flatMap((info) => toTopics(node, tenant, info, offlineParents)).filter(matches);
     }
   }
-  if (tenant === undefined && patternsBelow('edge-state').length > 0)
+  if (tenant === undefined && patternsBelow('edge-state').length > 0) {
     yield* (await readEdgeStates(node)).filter(matches);
+  }
   for (const filter of new Set(patternsBelow('mqtt').map(toFilter))) {
     for await (const { topic, payload } of eachRetained(node, mqttRootOf(tenant) + filter)) {
       const tenantTopic = findBusTopic(topic)?.slice(busRootOf(tenant).length);

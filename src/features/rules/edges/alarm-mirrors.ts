@@ -146,7 +146,7 @@ class AlarmMirrors {
   async #sync(): Promise<void> {
     const { clock, logger } = this.#host.parts;
     const connected = [...this.#mirrors.values()].filter(({ messages }) => messages !== undefined);
-    const alarms = connected.flatMap((mirror) => [...mirror.alarms.values()]);
+    const alarms = connected.flatMap((mirror) => Array.from(mirror.alarms.values()));
     if (alarms.length === 0) return;
     const onError = (error: unknown): void => logger.debug('an acknowledgement is copied later', { error });
     try {

@@ -55,7 +55,6 @@ export async function findTwins(
   ofEdges: readonly Alarm[],
   rule?: string,
 ): Promise<{ readonly twins: ReadonlyMap<Alarm, Alarm>; readonly namesakes: readonly Alarm[] }> {
-  const placeWithDevice = (alarm: Alarm): string => `${placeOf(alarm)}\n${alarmToDevice(alarm)}`;
   const places = new Set(ofEdges.map(placeOf));
   const withDevices = new Map(
     ofEdges.flatMap((one) => (one.device === undefined ? [] : [[placeWithDevice(one), one]])),
@@ -72,6 +71,10 @@ export async function findTwins(
     }
   }
   return { twins, namesakes };
+}
+
+function placeWithDevice(alarm: Alarm): string {
+  return `${placeOf(alarm)}\n${alarmToDevice(alarm)}`;
 }
 
 async function readEdges(rpc: Rpc, rule: string | undefined): Promise<Pick<AlarmPage, 'alarms' | 'partial'>> {
