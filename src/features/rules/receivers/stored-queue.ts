@@ -92,7 +92,7 @@ const valueLengthMax = 1000;
 const updateTimeoutMs = 30_000;
 /** Timeout of read-only queries. It is short, so that listing alarms does not wait for a failover. */
 const queryTimeoutMs = 1000;
-/** How long a handover of the queue waits for the messages that are being sent. */
+/** How long a message that is being sent can delay a stop or a handover of the queue. */
 const handoverWaitMs = 5000;
 /** Delay before checking for due messages. A check scans every group, so nearby changes share one check. */
 const scanDelayMs = 50;
@@ -151,7 +151,7 @@ export async function queryDeliveries(
  * - A call that modifies the queue resolves only after its changes are written.
  * - Modifications are applied in order of arrival.
  * - The outcome of a send is written afterwards, so delivery is at least once.
- * - A handover waits up to `handoverWaitMs` for the sends in flight. One that completes later is ignored, and repeated.
+ * - A send in flight delays a handover, for `handoverWaitMs` at most. One that completes later is ignored, and repeated.
  */
 export class StoredQueue {
   readonly #deps: StoredQueueDeps;

@@ -3,9 +3,11 @@
  * rows to its own, and the sender deletes them once that is on disk. Each count thus stays on exactly one node, unless
  * one of the two crashes in between.
  */
+import { ClusterError } from '../../../base/errors.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
 import { callWire, nodesOf } from '../../../host/operations/call-nodes.js';
+import { wasDrained } from '../../../host/operations-service/drain.js';
 import { registry } from '../../registry/feature.js';
 import { resourceService } from '../api/resource-changes.js';
 import { handedOverValue, tenantNodesPath } from './search-cluster.js';
@@ -46,6 +48,8 @@ export async function handOverUsage(host: FeatureHost): Promise<void> {
 /** Adds the rows of a drained node to those of this one. Resolves when they are on disk. */
 export async function takeUsage(host: FeatureHost, { id, rows }: UsageTransfer): Promise<void> {
   const [ledger, acceptedIds] = [ledgerOf(host), acceptedIdsOf(host)];
+  // This node deletes its own rows after it has sent them, and would delete whatever was added meanwhile.
+  if (wasDrained(host)) throw new ClusterError('unavailable', `node ${host.name} is drained too`, { ran: false });
   if (!acceptedIds.has(id)) for (const row of rows) ledger.add(row.tenant, row, row.day);
   acceptedIds.add(id);
   ledger.save();
