@@ -53,6 +53,12 @@ function withoutNotes(pattern: RegExp): Mask {
   return (value, key) => withoutEmpty(/^GET /, 'notes')(withoutMatches(value, key), key);
 }
 
+function sumField(value: unknown, name: string): number {
+  let sum = 0;
+  mapDeep(value, (inner, field) => void (sum += field === name ? Number(inner) : 0));
+  return sum;
+}
+
 /** Keeps the first of equal items. */
 function toDistinct(items: readonly unknown[]): unknown[] {
   return [...new Map(items.map((item) => [toText(item), item])).values()];
@@ -77,11 +83,14 @@ export const routineDifferences: readonly AllowedDifference[] = [
   {
     name: 'which node does the work',
     masks: [
-      without(/^GET (members|stats|doctor|log\/levels|objects$|registry\/voters|devices\/listeners)/),
+      without(/^GET (members|stats|doctor|log\/levels|registry\/voters|devices\/listeners)/),
+      (value, key) => (key === 'GET objects' ? sumField(value, 'records') : value),
       withoutFields(/./, /^(node|nodes|home|copy|copyNodes|source|remote|members)$/),
       replacingText(/ \(at \w+\)/g, ''),
       withoutItems(/^GET services/, ({ service }) => String(readField(service, 'name')).startsWith('scalebus.')),
       withoutItems(/^GET registry/, ({ path }) => systemPaths.test(String(path))),
+      withoutItems(/^GET resources\/status/, ({ subject }) => subject === 'option registry'),
+      withoutEmpty(/^GET resources\/status/, 'notices'),
       replacing(/^GET (services|resources\/status)/, (value) => (Array.isArray(value) ? toDistinct(value) : value)),
       // The operator's own commands are in the audit log.
       withoutItems(/^GET audit/, ({ action }) => action === 'drain'),
@@ -99,7 +108,7 @@ export const routineDifferences: readonly AllowedDifference[] = [
   {
     name: 'counters and sizes',
     masks: [
-      withoutFields(/^GET rules/, /^(in|matched|filtered|held|fired|out|published|unheard|keys)$/),
+      withoutFields(/^GET rules/, /^(in|matched|filtered|held|fired|out|published|unheard)$/),
       withoutFields(/^GET bridges/, /^(taken|delivered|repeated)$/),
       withoutFields(/^GET streams/, /^(redelivered|deadLettered|bytes)$/),
       withoutItems(/^GET streams$/, ({ name }) => /^(history|scalebus-job|bridge|backlog)\./.test(String(name))),
@@ -110,7 +119,11 @@ export const routineDifferences: readonly AllowedDifference[] = [
     name: 'a reconnect',
     masks: [
       withoutItems(/^GET timeline/, ({ kind }) => kind === 'connection'),
-      without(/^GET devices\/log/),
+      withoutItems(/^GET devices\/log/, ({ kind }) => kind === 'connected' || kind === 'disconnected'),
+      // The rule about offline devices has a key for each device that has ever been offline.
+      replacing(/^GET rules/, (value) =>
+        isObject(value) && value['name'] === 'offline' ? withoutFields(/./, /^keys$/)(value, 'rule') : value,
+      ),
       withoutItems(/^GET audit/, ({ action }) => action === 'work/take'),
       withoutFields(/^GET tenants\/usage/, /^(connections|connectedSeconds)$/),
     ],
@@ -141,12 +154,7 @@ export const routineDifferences: readonly AllowedDifference[] = [
   {
     name: 'the audit log of a removed node',
     onlyAfter: ['added and removed node', 'replaced voter'],
-    masks: [
-      without(/^GET audit/),
-      // A running node mentions that its option still names the old voters.
-      withoutItems(/^GET resources\/status/, ({ subject }) => subject === 'option registry'),
-      withoutEmpty(/^GET resources\/status/, 'notices'),
-    ],
+    masks: [without(/^GET audit/)],
   },
 ];
 

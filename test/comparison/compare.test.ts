@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { routineDifferences } from './allowed-differences.js';
 import { compareSides, type Comparison, findingToText, shrink } from './compare.js';
-import { listQueries } from './final-queries.js';
+import { listReadRoutes } from './final-queries.js';
+import { isObject, toText } from './observations.js';
 import { runDay } from './run-day.js';
 import type { Workload } from './workload.js';
 import { allWorkloads } from './workloads/all-workloads.js';
@@ -25,6 +26,41 @@ const forgetful: Workload = {
 };
 const idle: Workload = { name: 'idle', start: () => ({ run: async () => undefined }) };
 
+/** One observation from the far end of each workload. */
+const expectedKeys = [
+  'calls/handler of note 0',
+  'events/news',
+  'streams/audit of 0',
+  'streams//remind/0',
+  'state/cart 0',
+  'jobs/attempts of render-0',
+  'devices/message to people about p3',
+  'devices/bridged to the web from m1',
+  'devices/bridged to device/meter/m1/message/property/report',
+  'edge/all-pumps /device/pump/e1/message/property/report',
+  'resources/ledger /entry',
+];
+
+/**
+ * The first three describe nodes, and the day has no files and no rollouts. If a new operation appears here, give a
+ * workload the `subjects` or `queries` that it needs.
+ */
+const uncomparedPaths = [
+  'doctor',
+  'explain',
+  'receivers',
+  'files/info',
+  'files/read',
+  'rollouts/devices',
+  'rollouts/status',
+]
+  .map((path) => `/api/${path}`)
+  .toSorted();
+
+function hasError(values: unknown): boolean {
+  return [values].flat().some((value) => isObject(value) && 'error' in value && 'message' in value);
+}
+
 describe('a comparison of two runs', () => {
   it('allows exactly the differences that the manual lists', () => {
     const [, section = ''] = readFileSync('docs/guarantees.md', 'utf8').split(/^## Routine events$/m);
@@ -35,11 +71,21 @@ describe('a comparison of two runs', () => {
     );
   });
 
-  it('ends with a request for each operation that reads, and fills in the subjects of the workloads', async () => {
-    const queries = await listQueries(allWorkloads);
-    for (const query of ['tenants/usage', 'streams/orders', 'alarms?limit=500', 'devices/get?device=meter/m1']) {
-      assert.ok(queries.includes(query), query);
-    }
+  it('has a calm day on which everything works, so that two runs cannot agree by failing alike', async () => {
+    const observations = await runDay({ seed: 1, workloads: allWorkloads, events: [] });
+    const succeeded = [...observations].filter(([, values]) => !hasError(values)).map(([key]) => key);
+    const failed = [...observations].filter(([key, values]) => !key.startsWith('GET ') && hasError(values));
+    assert.deepEqual(
+      failed.filter(([, values]) => !toText(values).includes('sold out')),
+      [],
+    );
+    for (const key of expectedKeys) assert.ok(succeeded.includes(key), key);
+    assert.equal(observations.get('failure'), undefined);
+    const neverAnswered = (await listReadRoutes()).filter(({ path }) => {
+      const pattern = new RegExp(`^GET ${path.slice('/api/'.length).replaceAll(/\{\w+\}/g, '[^/?]+')}(\\?|$)`);
+      return !succeeded.some((key) => pattern.test(key));
+    });
+    assert.deepEqual(neverAnswered.map(({ path }) => path).toSorted(), uncomparedPaths);
   });
 
   it('finds a difference, and shrinks it to the workload and the event that cause it @slow', async () => {

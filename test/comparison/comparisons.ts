@@ -18,6 +18,8 @@ export const routine: Comparison = {
   },
 };
 
+const [directTanks, tanksAtEdge] = [tanks('direct'), tanks('at the edge')];
+
 export const edge: Comparison = {
   name: 'edge',
   summary: 'devices at the cluster on a calm day, and behind its edge with cuts and routine events',
@@ -25,8 +27,8 @@ export const edge: Comparison = {
   createSides(seed) {
     const day = Math.ceil(seed / seedsPerDay);
     return [
-      { seed: day, workloads: [tanks('direct')], events: [] },
-      { seed: day, workloads: [tanks('at the edge')], events: drawEvents(new SeededRandom(seed).fork('events')) },
+      { seed: day, workloads: [directTanks], events: [] },
+      { seed: day, workloads: [tanksAtEdge], events: drawEvents(new SeededRandom(seed).fork('events')) },
     ];
   },
 };

@@ -1,4 +1,4 @@
-import { toRoutes } from '../../src/console/route.js';
+import { type Route, toRoutes } from '../../src/console/route.js';
 import { loadOperations } from '../../src/node/all-operations.js';
 import type { Workload } from './workload.js';
 
@@ -8,10 +8,8 @@ import type { Workload } from './workload.js';
  */
 export async function listQueries(workloads: readonly Workload[]): Promise<readonly string[]> {
   const subjects = workloads.flatMap((workload) => Object.entries(workload.subjects ?? {}));
-  const reads = toRoutes(await loadOperations()).filter(
-    ({ method, operation }) => method === 'GET' && operation.events === undefined,
-  );
-  return reads.flatMap(({ path: fullPath, query }) => {
+  const reads = await listReadRoutes();
+  const generated = reads.flatMap(({ path: fullPath, query }) => {
     const path = fullPath.slice('/api/'.length);
     const withSubjects = subjects.flatMap(([input, values]) => {
       if (path.includes(`{${input}}`)) return values.map((value) => path.replace(`{${input}}`, value));
@@ -23,4 +21,10 @@ export async function listQueries(workloads: readonly Workload[]): Promise<reado
       'limit' in query ? `${request}${request.includes('?') ? '&' : '?'}limit=500` : request,
     );
   });
+  return [...generated, ...workloads.flatMap(({ queries = [] }) => queries)];
+}
+
+export async function listReadRoutes(): Promise<readonly Route[]> {
+  const routes = toRoutes(await loadOperations());
+  return routes.filter(({ method, operation }) => method === 'GET' && operation.events === undefined);
 }

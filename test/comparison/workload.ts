@@ -38,6 +38,8 @@ export interface Workload {
   readonly edgeResources?: string;
   /** Values for the inputs of the final queries, such as `{ stream: ['orders'] }`. */
   readonly subjects?: Readonly<Record<string, readonly string[]>>;
+  /** Final queries that need several inputs, such as `jobs/info?name=mail&id=7`. */
+  readonly queries?: readonly string[];
   start(context: WorkloadContext): StartedWorkload;
 }
 

@@ -14,6 +14,7 @@ const options = { retry: { attempts: 3, backoff: '1s' } } as const;
 export const jobs: Workload = {
   name: 'jobs',
   subjects: { name: ['invoice', 'render'] },
+  queries: ['jobs/info?name=invoice&id=invoice-0', 'jobs/info?name=render&id=render-0'],
   start(context) {
     const { site, record } = context;
     const handle = async (id: string, { workMs, failures }: Input, attempt: number): Promise<string> => {

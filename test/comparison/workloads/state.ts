@@ -23,6 +23,7 @@ const cart = defineObject('cart', {
 export const state: Workload = {
   name: 'state',
   subjects: { path: ['/invoices'] },
+  queries: ['objects/cart?key=0'],
   start(context) {
     const { site, record } = context;
     return {
