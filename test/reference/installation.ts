@@ -11,7 +11,8 @@ import { findMissing, findReports, type Report } from './reports-checker.js';
 /** The nodes that the installation begins with. */
 export const firstNodes = ['a', 'b', 'c'] as const;
 
-const password = 'the password of the test';
+/** The password of all devices and accounts. */
+export const password = 'the password of the test';
 /** The user name of each device. Those whose id begins with `t` belong to the tenant. */
 const logins = {
   m1: 'meter/m1',
@@ -43,7 +44,7 @@ const isFifth = (report: Report): boolean => ofOperator(report) && report.n % 5 
  */
 export class Installation {
   readonly machines: Machines = new Machines();
-  readonly #outside = new OutsideServer();
+  readonly outside: OutsideServer = new OutsideServer();
   readonly #meters: Meter[] = [];
   readonly #subscribed: unknown[] = [];
   readonly #givenUp: Report[] = [];
@@ -57,20 +58,20 @@ export class Installation {
 
   /** How many requests the bridge and the receiver have made. */
   get sentCount(): number {
-    return this.#outside.bodiesOf('/bridge').length + this.#outside.bodiesOf('/receiver').length;
+    return this.outside.bodiesOf('/bridge').length + this.outside.bodiesOf('/receiver').length;
   }
 
   async start(version: Version, names: readonly MachineName[] = firstNodes, config?: string): Promise<void> {
     const { machines } = this;
-    await Promise.all([machines.prepare(), this.#outside.start()]);
-    machines.env['OUTSIDE'] = this.#outside.url;
+    await Promise.all([machines.prepare(), this.outside.start()]);
+    machines.env['OUTSIDE'] = this.outside.url;
     for (const name of names) {
       this.configure(name, config);
       machines.start(name, version);
     }
     await this.untilReady(...names);
     const resources = readFileSync(join(import.meta.dirname, 'resources.yaml'), 'utf8');
-    machines.folder.write('resources.yaml', resources.replaceAll('OUTSIDE', this.#outside.url));
+    machines.folder.write('resources.yaml', resources.replaceAll('OUTSIDE', this.outside.url));
     await machines.type('npx scalebus apply -f resources.yaml --wait --timeout 90s', 'a', version);
     for (const device of Object.values(logins).filter((user) => user.includes('/'))) {
       await machines.type(`npx scalebus device put ${device} --secret 'password=${password}'`, 'a', version);
@@ -84,6 +85,7 @@ export class Installation {
     const lines = [
       config.replace('mqtt: ', 'mqtt: mqtts://').replace(/^mqttPasswords:.*\n/m, ''),
       `mqttBroker: ${JSON.stringify({ tls: { cert, key }, logins: [{ kind: 'devices' }, { kind: 'accounts' }] })}`,
+      'devices: [json, tasmota]',
       `httpCert: ${cert}`,
       `httpKey: ${key}`,
       'refuseOldHandshake: true',
@@ -137,10 +139,19 @@ export class Installation {
     return findReports(await this.#query(`stream read ${name} --from start --until-now`));
   }
 
+  /** The clients begin at different nodes, and every second one speaks MQTT 5. */
+  clientOptions(username: string, at: number, names: readonly MachineName[] = machineNames): IClientOptions {
+    const servers = names.map((name) => ({ host: this.machines.hostOf(name), port: 1883 }));
+    servers.push(...servers.splice(0, at % firstNodes.length));
+    const ca = readFileSync(join(this.machines.folder.path, 'ca.pem'));
+    const version = at % 2 === 0 ? {} : ({ protocolVersion: 5, properties: { sessionExpiryInterval: 3600 } } as const);
+    return { protocol: 'mqtts', servers, ca, username, password, clean: false, ...version };
+  }
+
   async stop(): Promise<void> {
     await Promise.all([...this.#meters.map((meter) => meter.stop()), this.#subscriber?.endAsync(true)]);
     await this.machines.folder.stop();
-    this.#outside.stop();
+    this.outside.stop();
     this.machines.folder.remove();
   }
 
@@ -155,7 +166,7 @@ export class Installation {
     return [
       ...stored('', ofOperator),
       ...stored('tenant--acme.', ofTenant),
-      ...posted.map(([name, selects]) => ({ name, selects, read: () => this.#outside.bodiesOf(`/${name}`) })),
+      ...posted.map(([name, selects]) => ({ name, selects, read: () => this.outside.bodiesOf(`/${name}`) })),
       { name: session, selects: ofOperator, read: () => this.#subscribed },
     ];
   }
@@ -167,27 +178,18 @@ export class Installation {
 
   async #connectClients(): Promise<void> {
     // It subscribes once, so only its stored session brings it the reports after a reconnect.
-    const options = { ...this.#clientOptions('dashboard', 0), clientId: 'dashboard', resubscribe: false };
+    const options = { ...this.clientOptions('dashboard', 0), clientId: 'dashboard', resubscribe: false };
     this.#subscriber = connectPersistently(options, (error) => (this.#subscriberError = error));
     this.#subscriber.on('message', (_topic, payload) => this.#subscribed.push(JSON.parse(payload.toString())));
     await this.#subscriber.subscribeAsync('meter/+/report', { qos: 1 });
     for (const [at, [id, user]] of Object.entries(logins).entries()) {
-      this.#meters.push(new Meter(id, reportEveryMs, this.#clientOptions(user, at)));
+      this.#meters.push(new Meter(id, reportEveryMs, this.clientOptions(user, at)));
     }
-  }
-
-  /** The clients begin at different nodes, and every second one speaks MQTT 5. */
-  #clientOptions(username: string, at: number): IClientOptions {
-    const servers = machineNames.map((name) => ({ host: this.machines.hostOf(name), port: 1883 }));
-    servers.push(...servers.splice(0, at % firstNodes.length));
-    const ca = readFileSync(join(this.machines.folder.path, 'ca.pem'));
-    const version = at % 2 === 0 ? {} : ({ protocolVersion: 5, properties: { sessionExpiryInterval: 3600 } } as const);
-    return { protocol: 'mqtts', servers, ca, username, password, clean: false, ...version };
   }
 }
 
 /** Polls a check, and fails with the faults that it still finds at the deadline. */
-async function untilNoFault(
+export async function untilNoFault(
   pauseMs: number,
   check: () => readonly string[] | Promise<readonly string[]>,
 ): Promise<void> {

@@ -52,12 +52,17 @@ export class Machines {
     return this.#nodes.map(({ name, program }) => program.errors.replaceAll(/^(?=.)/gm, `${name}: `)).join('');
   }
 
+  /** The address 10.0.0.100 of *Run behind a load balancer*. The certificates of all nodes are valid for it. */
+  get balancerHost(): string {
+    return `${this.#network}100`;
+  }
+
   async prepare(): Promise<void> {
     await this.#unpack();
     const request = 'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 365';
     await this.folder.type(`${request} -subj /CN=ca -keyout ca.key -out ca.pem`);
     for (const name of machineNames) {
-      const subject = `-subj /CN=${name} -addext subjectAltName=DNS:${name},IP:${this.hostOf(name)}`;
+      const subject = `-subj /CN=${name} -addext subjectAltName=DNS:${name},IP:${this.hostOf(name)},IP:${this.balancerHost}`;
       await this.folder.type(`${request} ${subject} -CA ca.pem -CAkey ca.key -keyout ${name}.key -out ${name}.pem`);
     }
   }
@@ -129,5 +134,6 @@ export class Machines {
       mkdirSync(dirname(link), { recursive: true });
       symlinkSync(join(rootFolder, 'node_modules', name), link);
     }
+    symlinkSync('../package', join(this.folder.path, 'node_modules/scalebus'));
   }
 }

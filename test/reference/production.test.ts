@@ -12,6 +12,7 @@ import { firstNodes, Installation } from './installation.js';
 import { guideBlock, type MachineName, type Machines, waitMs } from './machines.js';
 import { findMissing, findReports, type Report } from './reports-checker.js';
 import { removeUsedStreams, undoDelete, undoWrongApply } from './mistakes.js';
+import { checkRollingRestart } from './rolling-restart.js';
 
 let installation: Installation;
 let machines: Machines;
@@ -86,6 +87,11 @@ describe('the reference installation, under load', function production() {
       members.match(/(?<="version":")[^"]+/g),
       firstNodes.map(() => packageVersion),
     );
+    await checkHealthy();
+  });
+
+  it('restarts node by node, by drain and by SIGTERM, without an offline alarm or a repeated run', async () => {
+    await checkRollingRestart(installation, (name) => (name === 'b' ? shutDown(name) : drain(name)));
     await checkHealthy();
   });
 
