@@ -402,10 +402,11 @@ export class RuleState {
     scheduler?.open();
     const outcome = this.#getDryRun().evaluate(state, event, nowMs);
     scheduler?.close();
-    if (outcome !== undefined) this.#cachePosition(slot, state);
-    if (outcome !== undefined && state.trend !== trend) store.cacheTrend(slot, state);
-    if (outcome !== undefined && state.isStored) slot.queriedMs.set(key, state.usedMs);
-    return outcome ?? null;
+    if (outcome === undefined) return null;
+    this.#cachePosition(slot, state);
+    if (state.trend !== trend) store.cacheTrend(slot, state);
+    if (state.isStored) slot.queriedMs.set(key, state.usedMs);
+    return outcome;
   }
 
   /**

@@ -113,7 +113,7 @@ export const tenantWires = {
     findSupportingNodes: findAble,
   },
   usageHere: defineWire(service, 'usageHere', call<UsageRequest, readonly UsageRow[]>(idempotent)),
-  takeUsage: defineWire(service, 'takeUsage', call<UsageTransfer, void>(idempotent)),
+  takeUsage: defineWire(service, 'takeUsage', call<UsageTransfer>(idempotent)),
   quotasHere: defineWire(service, 'quotasHere', call<Named, Readonly<Record<string, number>>>(idempotent)),
   auditHere: defineWire(
     service,

@@ -22,7 +22,7 @@ describe('a message that is on its way while the queue of its receiver moves', (
   it('is not repeated if a new node takes the queue', async () => {
     const site = await start(['a']);
     const placement = await site.plant.settle(site.plant.node('a').parts.placement());
-    const findOwner = (): unknown => placement.explain('messages/receiver/team', 'queue')?.owner;
+    const findOwner = (): unknown => placement.explain('messages/receiver/team', 'queue').owner;
     await site.add('b');
     // A new node gets its share after about five seconds.
     await site.plant.pass(3000);
