@@ -137,8 +137,7 @@ async function setUp(node) {
   await node.devices.count();
 }
 
-// This runs the service many times, while nodes are killed, paused and partitioned. A failure tells its story, and how
-// to repeat it.
+// This runs the service many times, while nodes are killed, paused and partitioned. A failure tells its story, and how to repeat it.
 await test('a limit that was confirmed survives faults', async ({ signal }) => {
   await exploreFaults(
     () => {
