@@ -5,10 +5,10 @@ import { healthOf } from '../../../../src/host/node-health.js';
 import { callWire } from '../../../../src/host/operations/call-nodes.js';
 import type { ClusterNode } from '../../../../src/node/cluster-node.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { readNamedBlock } from '../../../docs/snippets.js';
 import { EdgeSite } from '../edge-site.js';
 
-const siteLost =
-  '{ kind: rule, name: site-lost, from: "/edge-state/{edge}", each: edge, alarm: { raise: value.state == "lost" } }';
+const siteLost = `kind: rule\n${readNamedBlock('docs/guide/edge.md', 'site-lost')}`;
 
 const listEdges = ({ rpc }: ClusterNode) => callWire(rpc, listEdgesWire, {}, {});
 const listFindings = (node: ClusterNode): string[] =>
