@@ -49,6 +49,7 @@ const ownPaths: readonly (readonly [test: RegExp, paths: readonly string[]])[] =
   [/\/mqtt-(?!sql)/, ['src/features/broker/', 'src/io/mqtt/']],
   [/mqtt-sql-login/, ['src/features/broker/logins/']],
   [/proxies/, ['src/io/transport/']],
+  [/scalecube|rsocket-js/, ['src/cluster/rpc/serving/', 'src/cluster/link/']],
   [/servers\/databases/, ['src/io/sql/', 'src/state/registry/external/sql/']],
   [/servers\/registry-/, ['src/state/registry/external/']],
   [/thingsboard/, [`${protocols}/thingsboard/`, 'test/servers/thingsboard/']],

@@ -36,7 +36,15 @@ describe('the test sets', () => {
   });
 
   it('allow network access only for the server tests that download something', () => {
-    const names = ['bridge-kafka', 'bridge-rocketmq-classic', 'bridge-rocketmq', 'deployment-run', 'java'];
+    const names = [
+      'bridge-kafka',
+      'bridge-rocketmq-classic',
+      'bridge-rocketmq',
+      'deployment-run',
+      'java-scalecube',
+      'java',
+      'rsocket-js',
+    ];
     assert.deepEqual(
       filesOfSet('downloads'),
       names.map((name) => `test/servers/${name}.test.ts`),
