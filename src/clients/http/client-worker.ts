@@ -28,6 +28,8 @@ const finalCodes = new Set(['invalid-value', 'invalid-options', 'too-large']);
  */
 type TaskUpdate = { readonly id: string } & Readonly<Record<string, unknown>>;
 
+type LeaseState = 'held' | 'lost' | 'unknown';
+
 interface RunningTask {
   readonly abort: AbortController;
   readonly ended: Promise<void>;
@@ -91,6 +93,11 @@ export class ClientWorker {
 
   get #isStopping(): boolean {
     return this.#options.signal?.aborted === true;
+  }
+
+  /** True for a job or a consumer, whose outcomes are stored instead of being passed to a caller. */
+  get #isOutcomeStored(): boolean {
+    return (readField(this.#request, 'job') ?? readField(this.#request, 'stream')) !== undefined;
   }
 
   async run(): Promise<void> {
@@ -183,7 +190,7 @@ export class ClientWorker {
         this.#sendUpdate({ id, working: true, progress: value }, abort);
       const result = await this.#handler({ ...task, signal: abort.signal, progress });
       stopRenewing();
-      if ((await this.#sendWithRetries({ id, result })) === 'lost' && !abort.signal.aborted) this.#report(lostError());
+      if ((await this.#sendResult(id, result)) === 'lost' && !abort.signal.aborted) this.#report(lostError());
     } catch (thrown) {
       stopRenewing();
       if (!abort.signal.aborted) this.#report(thrown);
@@ -195,10 +202,27 @@ export class ClientWorker {
     this.#waiting.shift()?.();
   }
 
+  /** As on a node, work that is done is not repeated because its result cannot be stored. */
+  async #sendResult(id: string, result: unknown): Promise<LeaseState> {
+    // Nobody reads the result of a consumer.
+    if (readField(this.#request, 'stream') !== undefined) return this.#sendWithRetries({ id });
+    try {
+      return await this.#sendWithRetries({ id, result });
+    } catch (cause) {
+      if (!this.#isOutcomeStored) throw cause;
+      const { code } = ClusterError.from(cause, 'invalid-value');
+      this.#report(new ClusterError(code, 'the result of a job is not kept: return a small JSON value', { cause }));
+      return this.#sendWithRetries({ id });
+    }
+  }
+
   async #sendFailure(id: string, thrown: unknown, controller: AbortController): Promise<void> {
     const { code, details } = ClusterError.from(thrown, 'handler-failed');
-    const error = withoutCode(toErrorRecord(thrown).message);
-    const update = { id, error, ...(forwardedCodes.has(code) && { code, details }) };
+    const { message } = toErrorRecord(thrown);
+    // A caller gets a new error, whose message begins with its own code.
+    const update = this.#isOutcomeStored
+      ? { id, error: message }
+      : { id, error: withoutCode(message), ...(forwardedCodes.has(code) && { code, details }) };
     try {
       const lease = await this.#sendWithRetries({ ...update, ...toFailureFields(thrown) });
       if (lease !== 'held') controller.abort(lostError());
@@ -225,7 +249,7 @@ export class ClientWorker {
    * Sends an update, retrying for the length of a lease. Returns `held` if the worker still had the task's lease,
    * `lost` if not, and `unknown` if the node never confirmed. Rejects if the update can never be accepted.
    */
-  async #sendWithRetries(update: TaskUpdate): Promise<'held' | 'lost' | 'unknown'> {
+  async #sendWithRetries(update: TaskUpdate): Promise<LeaseState> {
     const { clock } = this.#requests;
     const body = toBody({ tasks: [update] });
     const leaseEndMs = clock.now() + this.#leaseMs;
