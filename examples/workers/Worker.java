@@ -1,5 +1,6 @@
 // A worker with only the JDK: java Worker.java URL '{"job": "double", "concurrency": 4}'
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.stream.Collectors.joining;
 
 import java.io.*;
 import java.net.HttpURLConnection;
@@ -9,12 +10,20 @@ import java.util.Set;
 import java.util.concurrent.*;
 import java.util.function.Consumer;
 import java.util.regex.*;
+import java.util.stream.Stream;
 
 public class Worker {
+  /** Fails a job's run even if it has attempts left. */
+  static class UnrecoverableError extends RuntimeException {
+    UnrecoverableError(String message) {
+      super(message);
+    }
+  }
+
   /** Replace this with your work. Return the result as JSON, or throw to fail the attempt. */
   static String handle(String task, CountDownLatch cancelled, Consumer<String> progress) throws Exception {
     String number = field(task, "number", null);
-    if (number == null) throw new IllegalArgumentException("the input needs a number");
+    if (number == null) throw new UnrecoverableError("the input needs a number");
     if (field(task, "run", null) != null) progress.accept(quote("started"));
     cancelled.await(Long.parseLong(field(task, "seconds", "0")), TimeUnit.SECONDS);
     return String.valueOf(Double.parseDouble(number) * 2);
@@ -141,13 +150,26 @@ public class Worker {
         if (cancelled.getCount() == 0) throw new CancellationException();
         settle(taskId, "result", handle(task, cancelled, value -> settle(taskId, "progress", value)));
       } catch (Exception error) {
-        settle(taskId, "error", quote(error.toString()));
+        settle(taskId, "error", "%s, \"exception\": %s, \"retry\": %s"
+            .formatted(message(error), describe(error, 3), !(error instanceof UnrecoverableError)));
       } finally {
         renewal.cancel(false);
         running.remove(taskId);
         if (earlier.contains(taskId)) reportBusy();
       }
     });
+  }
+
+  /** The name, message, stack and causes of an exception, as JSON. */
+  static String describe(Throwable error, int causes) {
+    String stack = Stream.of(error.getStackTrace()).limit(40).map(frame -> "    at " + frame).collect(joining("\n"));
+    String cause = error.getCause() == null || causes == 0 ? "null" : describe(error.getCause(), causes - 1);
+    return "{\"name\": %s, \"message\": %s, \"stack\": %s, \"cause\": %s}"
+        .formatted(quote(error.getClass().getName()), message(error), quote(stack), cause);
+  }
+
+  static String message(Throwable error) {
+    return quote("%.1000s".formatted(error.getMessage() == null ? error : error.getMessage()));
   }
 
   void cancel(String taskId) {
@@ -206,6 +228,6 @@ public class Worker {
   }
 
   static String quote(String text) {
-    return '"' + text.replaceAll("[\"\\\\]", "\\\\$0").replaceAll("\\p{Cntrl}", " ") + '"';
+    return '"' + text.replaceAll("[\"\\\\]", "\\\\$0").replace("\n", "\\n").replaceAll("\\p{Cntrl}", " ") + '"';
   }
 }

@@ -29,6 +29,9 @@ type Event struct {
 	Message string
 }
 
+// Return this error, or one that wraps it, to fail a job's run even if it has attempts left.
+var errUnrecoverable = errors.New("unrecoverable")
+
 // Replace this with your work. Return the result, or an error to fail the attempt.
 func handle(ctx context.Context, task Event, progress func(any)) (any, error) {
 	var input struct {
@@ -36,7 +39,7 @@ func handle(ctx context.Context, task Event, progress func(any)) (any, error) {
 		Seconds int
 	}
 	if err := json.Unmarshal(task.Value, &input); err != nil || input.Number == nil {
-		return nil, errors.New("the input needs a number")
+		return nil, fmt.Errorf("%w: the input needs a number", errUnrecoverable)
 	}
 	if task.Run != "" {
 		progress("started")
@@ -237,26 +240,41 @@ func (w *worker) start(task Event, lease time.Duration) {
 		result, err := handle(ctx, task, func(value any) { tell("progress", value) })
 		<-w.slots
 		if err != nil {
-			tell("error", err.Error())
+			tell("error", err)
 		} else {
 			tell("result", result)
 		}
 	}()
 }
 
+// describe returns the type, message and causes of an error. Go's errors have no stack.
+func describe(err error, causes int) map[string]any {
+	fields := map[string]any{"name": fmt.Sprintf("%T", err), "message": fmt.Sprintf("%.1000s", err.Error())}
+	if cause := errors.Unwrap(err); cause != nil && causes > 0 {
+		fields["cause"] = describe(cause, causes-1)
+	}
+	return fields
+}
+
 // settle retries for the length of a lease, and says whether the worker held the task.
 func (w *worker) settle(id, field string, value any, lease time.Duration) bool {
+	entry := map[string]any{"id": id, field: value}
+	if err, isError := value.(error); isError && field == "error" {
+		exception := describe(err, 3)
+		entry["error"], entry["exception"] = exception["message"], exception
+		entry["retry"] = !errors.Is(err, errUnrecoverable)
+	}
 	leaseEnd := time.Now().Add(lease)
 	for deadline := leaseEnd; time.Now().Before(deadline); time.Sleep(250 * time.Millisecond) {
 		if w.stop.Err() != nil && time.Until(deadline) > stopTime {
 			deadline = time.Now().Add(stopTime)
 		}
-		status, err := w.settleOnce(map[string]any{"id": id, field: value}, lease/3)
+		status, err := w.settleOnce(entry, lease/3)
 		if err != nil {
 			log.Println("settle failed:", err)
 		}
 		if errors.Is(err, errRefused) {
-			return field != "result" || w.settle(id, "error", err.Error(), lease)
+			return field != "result" || w.settle(id, "error", err, lease)
 		}
 		if status != "retry" {
 			return status == "ok"

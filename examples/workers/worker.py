@@ -8,6 +8,7 @@ import signal
 import sys
 import threading
 import time
+import traceback
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -16,13 +17,29 @@ NETWORK_ERRORS = (OSError, http.client.HTTPException)
 STOP_SECONDS = 30  # A stopping worker retries an entry no longer than this, because a lease can last hours.
 
 
+class UnrecoverableError(Exception):
+    """Fails a job's run even if it has attempts left."""
+
+
 def handle(task, cancelled, progress):
     """Replace this with your work. Return the result, or raise an exception to fail the attempt."""
     value = task["value"]
+    if "number" not in value:
+        raise UnrecoverableError("the input needs a number")
     if "run" in task:
         progress("started")
     cancelled.wait(value.get("seconds", 0))
     return value["number"] * 2
+
+
+def describe(error, causes=3):
+    """The name, message, stack and causes of an exception, within the lengths that a node stores."""
+    stack = "".join(traceback.format_tb(error.__traceback__)).rstrip()
+    fields = {"name": type(error).__name__, "message": str(error)[:1000], "stack": stack[-4000:]}
+    cause = error.__cause__ if error.__suppress_context__ else error.__context__
+    if cause is not None and causes > 0:
+        fields["cause"] = describe(cause, causes - 1)
+    return fields
 
 
 class Worker:
@@ -111,7 +128,9 @@ class Worker:
             result = self.handler(task, self.running[id], lambda value: self.settle(id, progress=value))
             self.settle(id, result=result)
         except Exception as error:
-            self.settle(id, error=repr(error)[:1000])
+            exception = describe(error)
+            message = exception.pop("message") or exception["name"]
+            self.settle(id, error=message, exception=exception, retry=not isinstance(error, UnrecoverableError))
         del self.running[id]
         if id in self.earlier:
             self.report_busy()

@@ -51,7 +51,7 @@ describe('the examples of workers.md', function examples() {
       cpSync('examples/workers', cwd, { recursive: true });
       const command = line
         .replace(usualUrl, server.url)
-        .replace('}', ', "lease": "9s"}')
+        .replace('}', ', "lease": "9s", "options": {"retry": {"attempts": 3}}}')
         .replace(/^(?:.*&& )?/, '$&exec ');
       const env = { ...process.env, SCALEBUS_TOKEN: token, no_proxy: '127.0.0.1' };
       child = spawn('sh', ['-c', command], { cwd, env, stdio: ['ignore', 'inherit', 'inherit'] });
@@ -63,7 +63,12 @@ describe('the examples of workers.md', function examples() {
       await server.stop();
       await listen(host);
       await node.jobs.start('double', { id: `${name}-bad`, input: {} });
-      assert.match(String((await wait(`${name}-bad`)).error), /number/);
+      const bad = await wait(`${name}-bad`);
+      assert.deepEqual([bad.state, bad.attempt], ['failed', 1]);
+      assert.match(String(bad.error), /the input needs a number$/);
+      // Go's errors have no stack, and this one wraps the error that prevents a retry.
+      if (name === 'go') assert.equal(bad.lastError?.cause?.message, 'unrecoverable');
+      else assert.match(`${bad.lastError?.name} ${bad.lastError?.stack}`, /UnrecoverableError [^]*\bhandle\b/);
 
       // The worker can exit only if this cancellation reaches its handler.
       await begin(`${name}-endless`, 3600);
