@@ -170,6 +170,17 @@ export const edgeDifferences: readonly AllowedDifference[] = [
   },
 ];
 
+/** What may differ between a handler on a node and the same handler in an HTTP worker, and between the stores of runs. */
+export const handlerDifferences: readonly AllowedDifference[] = [
+  // The site keeps its runs in the registry by having a single voter, which the cluster warns of.
+  { name: 'the number of voters', masks: [withoutFields(/^GET resources\/status/, /^weakPoints$/)] },
+  ...routineDifferences,
+  {
+    name: 'the callers of a handler',
+    masks: [replacing(/./, (value, field) => (field === 'stack' ? String(value).split('\n')[0] : value))],
+  },
+];
+
 /** Applies all masks. The lists of the final queries are then sorted, because their order follows times and nodes. */
 export function mask(
   observations: Observations,

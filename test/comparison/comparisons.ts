@@ -1,8 +1,10 @@
+import assert from 'node:assert/strict';
 import { SeededRandom } from '../../src/base/random.js';
-import { edgeDifferences, routineDifferences } from './allowed-differences.js';
+import { edgeDifferences, handlerDifferences, routineDifferences } from './allowed-differences.js';
 import type { Comparison } from './compare.js';
 import { drawEvents } from './routine-events.js';
 import { allWorkloads } from './workloads/all-workloads.js';
+import { queues } from './workloads/queues.js';
 import { tanks } from './workloads/tanks.js';
 
 /** Consecutive seeds put different events into the same day, so that they can share its calm run. */
@@ -33,5 +35,29 @@ export const edge: Comparison = {
   },
 };
 
+const queuesOnNode = queues('node', 'stream');
+/** The first four, which CI runs, have each place and each store. */
+const otherWays = [
+  ['streaming worker', 'stream'],
+  ['polling worker', 'registry'],
+  ['node', 'registry'],
+  ['polling worker', 'stream'],
+  ['streaming worker', 'registry'],
+] as const;
+
+export const handlers: Comparison = {
+  name: 'handlers',
+  summary: 'jobs and consumers on a node, and on a streaming or polling worker, with either store of runs',
+  allowed: handlerDifferences,
+  createSides(seed) {
+    const day = { seed: Math.ceil(seed / otherWays.length), events: [] };
+    const [place, runStore] = otherWays.at((seed - 1) % otherWays.length) ?? assert.fail('a seed is an integer');
+    return [
+      { ...day, workloads: [queuesOnNode] },
+      { ...day, workloads: [queues(place, runStore)], runStore },
+    ];
+  },
+};
+
 /** What `npm run compare` runs. Each must show no difference with any seed. */
-export const comparisons: readonly Comparison[] = [routine, edge];
+export const comparisons: readonly Comparison[] = [routine, edge, handlers];

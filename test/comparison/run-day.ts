@@ -6,7 +6,7 @@ import { listQueries } from './final-queries.js';
 import type { Observations } from './observations.js';
 import { outcomeOf } from './outcome-of.js';
 import { type RoutineEvent, runEvent } from './routine-events.js';
-import { Site } from './site.js';
+import { type RunStore, Site } from './site.js';
 import type { Workload } from './workload.js';
 
 /** One of two ways that should give the same result. */
@@ -15,6 +15,8 @@ export interface Side {
   readonly seed: number;
   readonly workloads: readonly Workload[];
   readonly events: readonly RoutineEvent[];
+  /** The default is `stream`. Routine events need it, because they expect the servers to be the voters. */
+  readonly runStore?: RunStore;
 }
 
 /** Time after the last action and event. It outlasts the grace period of devices after a restart, and all retries. */
@@ -32,7 +34,7 @@ export async function runDay(side: Side, logger?: NodeOptions['logger']): Promis
     values.push(JSON.parse(JSON.stringify(value ?? null)));
   };
   const queries = await listQueries(side.workloads);
-  const site = new Site(side.seed, logger);
+  const site = new Site(side.seed, logger, side.runStore);
   const day = async (): Promise<void> => {
     await runWorkloads(site, side, record);
     for (const query of queries) record(`GET ${query}`, await outcomeOf(site.http.get(query)));

@@ -18,6 +18,9 @@ const patienceMs = 300_000;
 /** Ample time for a node to store the outcome of a handler. */
 const storeOutcomeMs = 200;
 
+/** Where the runs of jobs are stored. */
+export type RunStore = 'stream' | 'registry';
+
 export const addressOf = (name: string): string => `${name}:7700`;
 
 /**
@@ -33,7 +36,7 @@ export class Site {
   readonly web: WebServer;
   /** The servers that belong to the cluster, whether or not they run at the moment. */
   readonly servers: string[] = [...firstServers];
-  readonly voters: string[] = [...firstServers];
+  readonly voters: string[];
   /** The machines that have never run a node. */
   readonly spares: string[] = [...spareServers];
   readonly devices: MqttDevice[] = [];
@@ -44,7 +47,9 @@ export class Site {
   isClosed = false;
   #openRequests = 0;
 
-  constructor(seed: number, logger: NodeOptions['logger'] = false) {
+  constructor(seed: number, logger: NodeOptions['logger'] = false, runStore: RunStore = 'stream') {
+    // Runs stay in the registry if its only voter has no data directory.
+    this.voters = runStore === 'stream' ? [...firstServers] : ['app'];
     this.sim = new SimCluster(seed, [...firstServers, ...spareServers, 'app', 'edge']);
     this.sim.objectSlots = 8;
     this.http = new LoadBalancer(this.sim.simulator);
