@@ -97,8 +97,9 @@ public class Worker {
 
   void take() throws IOException {
     boolean isPoll = field(source, "limit", field(source, "wait", null)) != null;
-    String resume = "{\"resume\": %s, \"busy\": %s, ".formatted(last, Math.min(running.size(), concurrency));
-    String body = isPoll ? source : resume + source.strip().substring(1);
+    String resume = isPoll ? "" : "\"resume\": " + last + ", ";
+    int busy = Math.min(running.size(), concurrency);
+    String body = "{" + resume + "\"busy\": " + busy + ", " + source.strip().substring(1);
     // The node sends a comment every 15 s, so a longer silence means that the connection is dead.
     try (BufferedReader lines = new BufferedReader(new InputStreamReader(post("take", body, 45_000), UTF_8))) {
       String event = "", data = "";

@@ -120,8 +120,9 @@ func (w *worker) take() error {
 	watchdog := time.AfterFunc(silence, disconnect)
 	defer watchdog.Stop()
 	w.connected = false
+	w.source["busy"] = w.countBusy("")
 	if w.source["limit"] == nil && w.source["wait"] == nil {
-		w.source["resume"], w.source["busy"] = w.last, w.countBusy("")
+		w.source["resume"] = w.last
 	}
 	request, err := json.Marshal(w.source)
 	if err != nil {

@@ -82,9 +82,9 @@ class Worker:
             self.settle(self.id, stop=True)
 
     def take(self, pool):
-        body = dict(self.source)
+        body = dict(self.source, busy=min(len(self.running), self.concurrency))
         if "limit" not in body and "wait" not in body:
-            body.update(resume=self.last, busy=min(len(self.running), self.concurrency))
+            body.update(resume=self.last)
         # The node sends a comment every 15 s, so a longer silence means that the connection is dead.
         with self.post("take", json.dumps(body), timeout=45) as response:
             for line in response:
