@@ -74,6 +74,8 @@ export class ClientWorker {
   #lastId = '';
   /** The number of tasks from earlier sessions that the current one knows of. */
   #reportedBusy = 0;
+  /** Closes the latest request for tasks. */
+  #connection: AbortController | undefined;
 
   constructor(
     requests: ConsoleRequests,
@@ -132,6 +134,7 @@ export class ClientWorker {
   async #receiveTasks(resumption?: { readonly resume: string; readonly busy: number }): Promise<void> {
     const { signal } = this.#options;
     const connection = new AbortController();
+    this.#connection = connection;
     let unlisten: (() => void) | undefined;
     let lastEvent: string | undefined;
     // The node sends these events: `ready` when it has accepted the request, `task` for each task, `cancel` to withdraw
@@ -149,7 +152,7 @@ export class ClientWorker {
         [this.#leaseMs, this.#failures] = [data.leaseMs, 0];
         if (data.id !== this.#sessionId) {
           [this.#sessionId, this.#lastId, this.#reportedBusy] = [data.id, data.id, resumption?.busy ?? 0];
-          this.#reportBusy();
+          void this.#reportBusy();
         }
         // When the user stops the worker, ask the node to end the response. Closing the connection here could lose a
         // task that is in transit. In this event, `id` identifies the worker and not a task.
@@ -167,13 +170,19 @@ export class ClientWorker {
     }
   }
 
-  /** Frees the places of the tasks from earlier sessions that have ended. */
-  #reportBusy(): void {
+  /** Frees the places of the tasks from earlier sessions that have ended. Reports errors instead of rejecting. */
+  async #reportBusy(): Promise<void> {
     if (this.#reportedBusy === 0 || this.#isStopping) return;
     const busy = [...this.#running.values()].filter(({ sessionId }) => sessionId !== this.#sessionId).length;
     if (busy >= this.#reportedBusy) return;
+    const [id, previous] = [this.#sessionId, this.#reportedBusy];
     this.#reportedBusy = busy;
-    this.#sendWithRetries({ id: this.#sessionId, busy }).catch((error: unknown) => this.#report(error));
+    const status = await this.#sendWithRetries({ id, busy }).catch((error: unknown) => this.#report(error));
+    if (status === 'held' || id !== this.#sessionId || this.#options.signal?.aborted === true) return;
+    // The session may never send another task, so reconnect, which carries `busy` too. That number includes the
+    // session's own tasks, so the end of the next task also repeats the report.
+    this.#reportedBusy = Math.max(this.#reportedBusy, previous);
+    this.#connection?.abort(new ClusterError('link-lost', 'the node has not confirmed the free places of the worker'));
   }
 
   async #runTask(task: WorkTask, abort: AbortController): Promise<void> {
@@ -197,7 +206,7 @@ export class ClientWorker {
       await this.#sendFailure(id, thrown, abort);
     }
     this.#running.delete(id);
-    this.#reportBusy();
+    void this.#reportBusy();
     this.#freeCount += 1;
     this.#waiting.shift()?.();
   }

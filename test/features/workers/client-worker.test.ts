@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { ClusterError } from '../../../src/base/errors.js';
 import { sleep } from '../../../src/base/time/waiting.js';
 import { ClientWorker } from '../../../src/clients/http/client-worker.js';
@@ -84,6 +85,36 @@ describe('a client worker whose responses are cut', () => {
       [undefined, undefined],
     ]);
   });
+});
+
+describe('a client worker whose report of free places fails', () => {
+  for (const failure of ['lost', 'rejected']) {
+    it(`reconnects, and repeats the report when its next task ends: ${failure}`, async () => {
+      const sim = new SimCluster(1, ['a']);
+      const requests = new ConsoleRequests('http://127.0.0.1', {}, sim.simulator);
+      const [takes, reports]: [number[], number[]] = [[], []];
+      const stop = new AbortController();
+      requests.request = async (_path, body = '') => {
+        const [{ busy }] = JSON.parse(body).tasks;
+        if (busy === undefined || reports.push(busy) > 1) return JSON.parse('{"tasks": [{"status": "ok"}]}');
+        if (failure === 'rejected') throw new ClusterError('invalid-value', 'the body has the field busy');
+        return JSON.parse('{"tasks": [{"status": "lost"}]}');
+      };
+      requests.follow = async (_path, body, { signal }, receive) => {
+        const count = takes.push(JSON.parse(body).busy);
+        receive('ready', JSON.stringify({ id: count === 1 ? 'one' : 'two', leaseMs: 30_000 }));
+        if (count <= 2) receive('task', JSON.stringify({ id: String(count) }));
+        if (count > 1) await Promise.race([once(signal, 'abort'), once(stop.signal, 'abort')]);
+      };
+      const handler = ({ id }: { id: string }) => sleep(sim.simulator, Number(id) * 3000);
+      const options = { signal: stop.signal, onError: () => undefined };
+      const ended = new ClientWorker(requests, { job: 'work', concurrency: 2 }, handler, options).run();
+      await sim.pass(8000);
+      stop.abort();
+      await sim.settle(ended);
+      assert.deepEqual({ takes, reports }, { takes: [0, 1, 1], reports: [0, 0] });
+    });
+  }
 });
 
 describe('a client worker whose handler throws', () => {
