@@ -21,7 +21,7 @@ import { duration } from '../config/kinds.js';
 import type { AuditChange } from '../host/audit-log.js';
 import { readinessOf } from '../host/readiness.js';
 import { callWire } from '../host/operations/call-nodes.js';
-import { findSubject } from '../host/operations/audit-rule.js';
+import { findSubject, isFrequentRequest } from '../host/operations/audit-rule.js';
 import { Live, toMessage } from '../host/operations/live.js';
 import { findNamedPermission, type Operation } from '../host/operations/operation.js';
 import type { OperationRequest } from '../host/operations/operation-request.js';
@@ -322,7 +322,7 @@ export class ConsoleApp {
         // entries of administrators. A request is routine if its operation is frequent or requires no fixed permission,
         // or if the caller relies on a permission for single names, such as `append` to one stream.
         const isNonAdministrative =
-          audit.isFrequent === true ||
+          isFrequentRequest(audit, input) ||
           requiredPermission === undefined ||
           findNamedPermission(operation, caller) !== undefined;
         const kind = isNonAdministrative || result === 'unauthorized' ? 'other' : 'administration';

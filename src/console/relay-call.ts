@@ -8,7 +8,7 @@ import { ClusterError, readField } from '../base/errors.js';
 import { toHeapBytes } from '../base/heap-bytes.js';
 import { withoutUndefined } from '../base/option-checks.js';
 import { callWire, follow } from '../host/operations/call-nodes.js';
-import { type AuditRule, findAction, findSubject } from '../host/operations/audit-rule.js';
+import { type AuditRule, findAction, findSubject, isFrequentRequest } from '../host/operations/audit-rule.js';
 import { type Live, liveItems } from '../host/operations/live.js';
 import { findNamedPermission, needsKey, type Operation } from '../host/operations/operation.js';
 import { createMsgpackCodec } from '../io/codec/msgpack-codec.js';
@@ -67,7 +67,7 @@ export async function relayCall(
     const change = { action: findAction(audit, input), subject: findSubject(audit, input, output, call.node), result };
     // Frequent and refused calls go to a separate part of the audit log, so that they cannot push out the entries of
     // administrators.
-    const isNonAdministrative = audit.isFrequent === true || result === 'unauthorized';
+    const isNonAdministrative = isFrequentRequest(audit, input) || result === 'unauthorized';
     request.record(change, isNonAdministrative ? 'other' : 'administration');
   };
   if (call.isStream === true) {

@@ -108,3 +108,21 @@ describe('the audit log and a large commit of a tenant', () => {
     assert.ok(Number(/^revision (\d+): deleted account\/.*second/.exec(deleted?.subject ?? '')?.[1]) > revision);
   });
 });
+
+describe('the audit log and the controls of a job', () => {
+  it('keeps a cancel, a retry and the first page of a bulk action among the changes of administrators', async () => {
+    const site = await TenantSite.start();
+    const run = { name: 'mail', id: 'x' };
+    for (const action of ['start', 'cancel', 'retry']) await site.read('root', `jobs/${action}`, run);
+    for (const after of ['', '0:1:1:x']) {
+      await site.ask('root', 'jobs/cancel-all', { name: 'mail', state: 'waiting', after });
+      await site.relay('root', 'jobs/removeAll', { name: 'mail', state: 'done', after });
+    }
+    const audit = auditOf(site.node);
+    const change = { user: 'shop', from: '192.0.2.1', action: 'publish', subject: '/a', result: 'done' };
+    assert.equal(audit.read('jobs/', 10).length, 7);
+    for (let index = 0; index < 1000; index += 1) audit.record(change, 'other');
+    const actions = audit.read('jobs/', 10).map(({ action }) => action);
+    assert.deepEqual(actions.toSorted(), ['jobs/cancel', 'jobs/cancel-all', 'jobs/remove-all', 'jobs/retry']);
+  });
+});

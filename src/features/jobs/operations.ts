@@ -188,7 +188,6 @@ export const operations = [
     input: fields(run),
     wire: wires.cancel,
     http: 'POST /api/jobs/cancel',
-    recorded: { isFrequent: true },
     cli: { usage: 'job cancel <name> <id>', lines: runToLine },
   }),
   defineOperation({
@@ -198,7 +197,6 @@ export const operations = [
     wire: wires.retry,
     toMethodInput: withTime,
     http: 'POST /api/jobs/retry',
-    recorded: { isFrequent: true },
     cli: { usage: 'job retry <name> <id>', lines: runToLine },
   }),
   defineOperation({
@@ -224,6 +222,7 @@ export const operations = [
     input: fields({ name, state: stateOf('retry'), after: nextPage }),
     wire: wires.retryAll,
     http: 'POST /api/jobs/retry-all',
+    recorded: { isPaged: true },
     commands: ['job retry-all'],
   }),
   defineCommand({
@@ -239,6 +238,7 @@ export const operations = [
     input: fields({ name, state: stateOf('cancel'), after: nextPage }),
     wire: wires.cancelAll,
     http: 'POST /api/jobs/cancel-all',
+    recorded: { isPaged: true },
     commands: ['job cancel-all'],
   }),
   defineCommand({
@@ -254,6 +254,7 @@ export const operations = [
     input: fields({ name, state: stateOf('remove'), after: nextPage }),
     wire: wires.removeAll,
     http: 'POST /api/jobs/remove-all',
+    recorded: { isPaged: true },
     commands: ['job remove-all'],
   }),
   defineCommand({

@@ -25,6 +25,8 @@ export interface AuditRule {
    * administrators.
    */
   readonly isFrequent?: true;
+  /** One action can take thousands of pages, so a request that continues one with `after` counts as frequent. */
+  readonly isPaged?: true;
   /**
    * Programs repeat the same request all day, so a console records it only once an hour, unless permission is denied.
    */
@@ -61,6 +63,11 @@ const fullCommitsByView = new WeakMap<object, object>();
 export function withFullCommit<Shown extends object>(tenantView: Shown, fullCommit: object): Shown {
   fullCommitsByView.set(tenantView, fullCommit);
   return tenantView;
+}
+
+/** Whether a request belongs to the part of the audit log that cannot evict the changes of administrators. */
+export function isFrequentRequest({ isFrequent, isPaged }: AuditRule, input: unknown): boolean {
+  return isFrequent === true || (isPaged === true && fieldToText(input, 'after') !== '');
 }
 
 /** Returns the audit subject of an operation, from its input or its result. */

@@ -1,6 +1,6 @@
 import type { CallContext } from '../../cluster/rpc/service-types.js';
 import type { AuditLog } from '../../host/audit-log.js';
-import { fieldToText, findAction, findSubject } from '../../host/operations/audit-rule.js';
+import { fieldToText, findAction, findSubject, isFrequentRequest } from '../../host/operations/audit-rule.js';
 import { auditedMethods } from './audited-methods.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Links } from '../../cluster/link/api.js';
@@ -50,7 +50,7 @@ export class GuestAudit {
     const rule = auditedMethods.get(`${request.service}/${request.method}`);
     if (rule === undefined) return undefined;
     const change = { ...this.#describeGuest(request, context), action: findAction(rule, request.input) };
-    const kind = rule.isFrequent === true ? 'other' : 'administration';
+    const kind = isFrequentRequest(rule, request.input) ? 'other' : 'administration';
     return (result, output) =>
       this.#log.record({ ...change, subject: findSubject(rule, request.input, output, request.node), result }, kind);
   }
