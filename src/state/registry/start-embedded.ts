@@ -8,7 +8,7 @@ import { EmbeddedBackend } from './embedded/embedded-backend.js';
 import { acceptOverLink, dialOverLinks } from './embedded/link-channel.js';
 import { RegistryServer } from './embedded/registry-server.js';
 import { checkRegistrySize, compareVoters } from './embedded/voter-warnings.js';
-import type { StreamAcceptor } from '../../cluster/link/api.js';
+import type { Link, StreamAcceptor } from '../../cluster/link/api.js';
 import type { RegistryProvider } from './api/registry-backend.js';
 import type { Secrets } from '../../base/secrets.js';
 import type { Membership } from '../../cluster/membership/api.js';
@@ -16,7 +16,7 @@ import type { SharedTable } from '../../cluster/table/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
 import type { RegistryHostOptions, Voters } from './node-registry.js';
 import { type Concern, healthOf } from '../../host/node-health.js';
-import { exemptCommitsCapability, findMembersWithout } from '../../host/member-traits.js';
+import { exemptCommitsCapability, findMembersWithout, findStoringMembers } from '../../host/member-traits.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
 import { noteOpening } from '../../host/readiness.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -51,6 +51,20 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
   const { voters: firstVoters, acceptDamage } = options.registry;
   const voterRows = new VoterRows(parts.registryTable, logger);
   const createId = (): string => createRegistryId(secrets);
+  // Whether the node at each address could read exempt commits when it was last dialed. A node that has gone silent
+  // keeps its entry, because it cannot be downgraded with its data.
+  const readsExemptCommits = new Map<string, boolean>();
+  const dialLink = async (address: string): Promise<Link> => {
+    const link = await parts.links.direct.dial(address);
+    readsExemptCommits.set(address, link.peer.capabilities.has(exemptCommitsCapability));
+    return link;
+  };
+  const canReadExemptCommits = (addresses: readonly string[]): boolean => {
+    // A member with a data directory can be made a voter at any time, and then gets the log.
+    const legacy = findMembersWithout(parts, exemptCommitsCapability, 'capable');
+    if (legacy.length > 0 && findStoringMembers(parts).some((name) => legacy.includes(name))) return false;
+    return addresses.every((address) => readsExemptCommits.get(address) === true);
+  };
   const server = new RegistryServer(
     {
       nodeName: options.name,
@@ -63,9 +77,9 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
       acceptCorruption: acceptDamage,
       createId,
       random: random.fork('registry'),
-      dial: dialOverLinks(clock, (address) => parts.links.direct.dial(address)),
+      dial: dialOverLinks(clock, dialLink),
       announcedVoters: () => voterRows.addresses(),
-      doAllMembersReadExemptCommits: () => findMembersWithout(parts, exemptCommitsCapability, 'lacking').length === 0,
+      canReadExemptCommits,
       snapshotBytes: 0x80_0000,
     },
     (status) => voterRows.announce(status),

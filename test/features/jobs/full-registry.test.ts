@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/base/logger.js';
 import { createNode } from '../../../src/node/create-node.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
+import { SimCluster, withReplication } from '../../../src/testing/sim-cluster.js';
 
 describe('jobs in an embedded registry that fills up @slow', function fill() {
   this.timeout(60_000);
@@ -26,5 +28,32 @@ describe('jobs in an embedded registry that fills up @slow', function fill() {
     assert.equal(await jobs.cancel('mail', 'y'), true);
     await jobs.define('mail', {}, () => 'a result that is larger than the input');
     assert.equal((await jobs.wait('mail', 'x')).state, 'done');
+  });
+});
+
+describe('jobs in a full embedded registry that has lost its leader @slow', function lose() {
+  this.timeout(120_000);
+
+  it('still end their runs', async () => {
+    const names = ['a', 'b', 'c'];
+    const sim = new SimCluster(1, names);
+    let leader = '';
+    const starts = names.map((name) => {
+      const info = (message: string): void => {
+        if (message === 'this node leads the registry') leader = name;
+      };
+      return sim.start(name, { ...withReplication(names), logger: { ...silentLogger, info } });
+    });
+    await sim.settle(Promise.all(starts));
+    await sim.settle(sim.node('a').jobs.start('mail', { id: 'x' }));
+    const mebibyte = 'x'.repeat(0x10_0000);
+    for (let index = 0; index < 128; index += 1) {
+      await sim.settle(sim.node('a').registry.put(`/ballast/${index}`, mebibyte));
+    }
+    const { jobs, registry } = sim.node(leader === 'a' ? 'b' : 'a');
+    sim.kill(leader, 'reset');
+    await sim.pass(10_000);
+    await assert.rejects(sim.settle(registry.put('/config', '1')), { code: 'disk-full' });
+    assert.equal(await sim.settle(jobs.cancel('mail', 'x')), true);
   });
 });

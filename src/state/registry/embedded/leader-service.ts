@@ -34,7 +34,7 @@ export class LeaderService {
   readonly #machine: RaftMachine;
   readonly #state: ReplicatedState;
   readonly #deadlines: SessionDeadlines;
-  readonly #doAllVotersRespond: () => boolean;
+  readonly #voterId: string;
   /** Proposed batches that wait to be committed, by log index. */
   readonly #proposed = new Map<number, readonly [Caller, CommandBatch]>();
   /** Queries that wait for a majority to confirm the leadership, by read id. */
@@ -44,9 +44,9 @@ export class LeaderService {
     deps: VoterDeps,
     machine: RaftMachine,
     state: ReplicatedState,
-    { group, doAllVotersRespond }: { readonly group: string; readonly doAllVotersRespond: () => boolean },
+    { id, group }: { readonly id: string; readonly group: string },
   ) {
-    this.#doAllVotersRespond = doAllVotersRespond;
+    this.#voterId = id;
     this.#deps = deps;
     this.#machine = machine;
     this.#state = state;
@@ -57,8 +57,9 @@ export class LeaderService {
   propose(caller: Caller, batch: CommandBatch, bytes: Uint8Array): void {
     const { store } = this.#state;
     if (!isNearlyFull(store)) return this.#append(caller, batch, bytes);
-    // A voter of 0.3.0 cannot read an exempt commit, and the release of a silent voter is unknown.
-    const mayExempt = this.#deps.doAllMembersReadExemptCommits() && this.#doAllVotersRespond();
+    // A voter of 0.3.0 cannot read an exempt commit.
+    const others = this.#machine.log.voters.filter(({ id }) => id !== this.#voterId);
+    const mayExempt = this.#deps.canReadExemptCommits(others.map(({ address }) => address));
     for (const command of batch.commands) {
       const admission = command.type === 'commit' ? admit(store, command.commit) : 'ordinary';
       if (admission === 'refused') {

@@ -28,8 +28,8 @@ export interface VoterDeps {
   readonly acceptCorruption: boolean;
   /** The voter addresses that other members announce. */
   readonly announcedVoters: () => readonly string[];
-  /** False while a member runs a release whose voter cannot read the commits that a full registry accepts. */
-  readonly doAllMembersReadExemptCommits: () => boolean;
+  /** Whether the voters at these addresses, and the members that could be added, can read exempt commits. */
+  readonly canReadExemptCommits: (addresses: readonly string[]) => boolean;
   /** Minimum growth of the log between two snapshots. Simulations set it low. */
   readonly snapshotBytes: number;
 }

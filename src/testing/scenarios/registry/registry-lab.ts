@@ -98,7 +98,7 @@ export class RegistryLab {
         createId: () => this.#createId(),
         initialVoters: this.firstVoters,
         announcedVoters: () => [],
-        doAllMembersReadExemptCommits: () => true,
+        canReadExemptCommits: () => true,
         snapshotBytes: this.#snapshotBytes,
       },
       ({ role, term, voter }) => {
