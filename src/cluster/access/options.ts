@@ -41,7 +41,7 @@ export const roleFields = fields({
   follow: names,
   /** Streams that the account may append to; `*` means every application stream. */
   append: names,
-  /** Jobs whose runs the account may start and look up by id; `*` means every job. */
+  /** Jobs whose runs the account may start, look up by id, and replace with `reuseId` once finished; `*` means every job. */
   start: names,
   /** Jobs that the account may run as a worker; `*` means every job. */
   work: names,
