@@ -16,7 +16,7 @@ import { isPlainDataSchema } from '../../cluster/rpc/plain-data.js';
 import { after } from '../../base/clock.js';
 import { onAbort, unlessAborted } from '../../base/abort-listener.js';
 import { thrownToFields } from '../../base/handler-bugs.js';
-import { toErrorRecord } from '../../base/error-record.js';
+import { type ErrorRecord, toErrorRecord } from '../../base/error-record.js';
 import { ClusterError } from '../../base/errors.js';
 import { endsInTime } from '../../base/time/waiting.js';
 import type { ActiveJobRun, ProxyRun } from './api.js';
@@ -46,6 +46,9 @@ const lateResultMsMax = 600_000;
  */
 const rejectedInputRetry = { countMax: 10, backoffMs: 1000, backoffMaxMs: 60_000 };
 
+/** Maximum length of the error message that a waiting run stores while its job is full. */
+const shortMessageLengthMax = 100;
+
 /** A run that this node has claimed, in the registry or in a stream. */
 export interface ClaimedRun {
   /**
@@ -65,6 +68,8 @@ export interface ClaimedRun {
   readonly settle: (change: RunChange) => Promise<boolean>;
   /** True if the attempt has run elsewhere under a lease, and only its outcome remains to be stored. */
   readonly isContinued?: boolean;
+  /** Returns true while the job is at one of its size limits in the registry. */
+  readonly isJobFull?: () => boolean;
 }
 
 type Outcome = RunRecord | EndedRecord;
@@ -191,7 +196,7 @@ export class JobAttempt {
     this.#countAttempt('retried');
     logger.warn('a schema refused the input of a job; the run waits for a newer version', this.#toLogFields(error));
     const dueAtMs = clock.wallMs() + retryDelayMs(rejectedInputRetry, handovers);
-    const lastError = toErrorRecord(error);
+    const lastError = this.#toRetryError(error);
     return this.#toWaitingRecord({ handovers: handovers + 1, dueAtMs, refusal: lastError.message, lastError });
   }
 
@@ -293,14 +298,24 @@ export class JobAttempt {
     this.#countAttempt('retried');
     logger.warn('a job has failed, and runs again', { ...this.#toLogFields(thrown), ...thrownToFields(thrown) });
     const dueAtMs = clock.wallMs() + retryDelayMs(settings.retry, failures - 1);
-    return this.#toWaitingRecord({ failures, dueAtMs, lastError: toErrorRecord(thrown) });
+    return this.#toWaitingRecord({ failures, dueAtMs, lastError: this.#toRetryError(thrown) });
   }
 
   /** Puts the run back until the time that its handler has chosen. The next attempt has the same number as this one. */
   #postpone(thrown: unknown, time: RetryTime): Outcome {
     this.#countAttempt('retried');
     const dueAtMs = 'atMs' in time ? time.atMs : this.#job.clock.wallMs() + time.delayMs;
-    return this.#toWaitingRecord({ attempt: this.#record.attempt - 1, dueAtMs, lastError: toErrorRecord(thrown) });
+    return this.#toWaitingRecord({ attempt: this.#record.attempt - 1, dueAtMs, lastError: this.#toRetryError(thrown) });
+  }
+
+  /**
+   * The error that a run stores while it awaits its next attempt. A size limit only refuses new runs, and an error with
+   * its stacks can be many times larger than its run, so a failing backlog would otherwise fill the registry.
+   */
+  #toRetryError(thrown: unknown): ErrorRecord {
+    const error = toErrorRecord(thrown);
+    if (this.#claim.isJobFull?.() !== true) return error;
+    return { name: error.name, message: error.message.slice(0, shortMessageLengthMax) };
   }
 
   #fail(error: unknown): Outcome {

@@ -159,7 +159,7 @@ export class JobStore {
   }
 
   /**
-   * The end of a scheduled run overwrites the previous one. If that has failed, it is first copied to the key of its
+   * The end of a scheduled run overwrites the previous one. If that has failed, it is first moved to the key of its
    * id, where it expires like a run that was given to `start`.
    */
   async #keepFailedScheduledRun(): Promise<void> {
@@ -167,6 +167,8 @@ export class JobStore {
     if (last?.state !== 'failed') return;
     const record = headToEnded(last);
     await this.change({ key: idToKey(record.id), expected: 'unknown', version: 0, record });
+    // The change that would overwrite the original may still fail. A stream's leader of 0.3.0 cannot remove runs.
+    if (!this.#isMoved || this.#deps.calls.listMembersWithoutControls().length === 0) await this.remove(last);
   }
 
   /**

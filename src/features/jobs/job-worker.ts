@@ -243,7 +243,9 @@ export class JobWorker {
       const condition = () => ({ path, revision: token });
       // A claim that was committed just after a pause is put back.
       const shouldRun = paused === undefined;
-      this.#registryAttempts.set(key, this.#startAttempt({ head, token, session, condition, settle }, shouldRun));
+      const isJobFull = (): boolean => (this.#board.full ?? this.#board.fullOfDelayed) !== undefined;
+      const claimedRun = { head, token, session, condition, settle, isJobFull };
+      this.#registryAttempts.set(key, this.#startAttempt(claimedRun, shouldRun));
     }
   }
 

@@ -964,6 +964,45 @@ describeStores('the failure of a run', () => {
     assert.deepEqual([await retry(id), (await wait(id)).state], [true, 'done']);
   });
 
+  it('is listed once if a scheduled run fails while it is being cancelled', async () => {
+    await startNodes('a');
+    const { jobs } = sim.node('a');
+    const cancellations: Promise<boolean>[] = [];
+    // Each run fails a little later, so that some failure comes between the read and the write of its cancellation.
+    await define('a', { at: '*/2 * * * * *' }, async ({ id }) => {
+      cancellations.push(jobs.cancel('work', id));
+      for (let read = 1; read < runs.length; read += 1) await jobs.status('work', 'other');
+      throw refused();
+    });
+    for (let count = 1; count <= 4; count += 1) {
+      await sim.until(() => runs.length === count);
+      await sim.settle(Promise.all(cancellations));
+      const ids = (await sim.settle(jobs.list('work', { state: 'failed' }))).runs.map(({ id }) => id);
+      assert.deepEqual(ids, [...new Set(ids)]);
+    }
+  });
+
+  itInRegistry('is shortened while the job is full, so that a failing backlog stays small @slow', async () => {
+    await startNodes('a');
+    await startMany(Array.from({ length: 1100 }, (_, index) => ({ id: String(index), input: 'x'.repeat(16_000) })));
+    await define('a', { retry: { backoff: '1h', backoffMax: '1h' } }, () =>
+      Promise.reject(new TypeError('x'.repeat(500), { cause: refused() })),
+    );
+    await sim.until(() => runs.length >= 30);
+    assert.deepEqual((await status('0'))?.lastError, { name: 'TypeError', message: 'x'.repeat(100) });
+  });
+
+  itInRegistry('counts towards the size of the job after a RetryLaterError @slow', async () => {
+    await startNodes('a');
+    await define('a', { concurrency: 32 }, () => Promise.reject(new RetryLaterError('busy', { delay: '1h' })));
+    let count = 0;
+    const flood = async (): Promise<void> => {
+      for (; count < 1600; count += 1) await start(String(count), 'x'.repeat(16_000));
+    };
+    await assert.rejects(flood(), { code: 'overloaded' });
+    assert.ok(count > 1300, `${count} fit`);
+  });
+
   it('is final after an UnrecoverableError', async () => {
     await startNodes('a');
     await define('a', { retry: {} }, () => Promise.reject(new UnrecoverableError('gone', { cause: refused() })));

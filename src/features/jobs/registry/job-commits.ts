@@ -70,10 +70,9 @@ export function findCommit(
     return { conditions: [unchanged(path, registration)], writes: [{ type: 'put', path, value, session }] };
   }
   if (board.moved !== undefined) return undefined;
-  const sizeMax = board.hasLegacyWorker ? legacySizeMax : boardSizeMax;
   const commit =
     findScheduleCommit(job, board) ??
-    findFullMarkerCommit(paths.full, board.full, (board.queue.open.size - board.delayedSize) / sizeMax) ??
+    findFullMarkerCommit(paths.full, board.full, measureUsedFraction(job, board)) ??
     findFullMarkerCommit(paths.fullOfDelayed, board.fullOfDelayed, board.delayedSize / delayedSizeMax) ??
     findDueCommit(job, board) ??
     findClaimCommit(job, board, { ...registration, session }, isBoardStalled);
@@ -100,6 +99,15 @@ function findScheduleCommit(job: JobContext, board: JobBoard): RegistryCommit | 
   if (record === undefined) return undefined;
   const writes = [putRecord(job.paths.schedule, record), ...(run ? [putRecord(job.paths.run(scheduledKey), run)] : [])];
   return { conditions: [unchanged(job.paths.schedule, board.schedule)], writes };
+}
+
+/** The used fraction of the limit above which the job accepts no run at all. */
+function measureUsedFraction({ calls }: JobContext, { queue, delayedSize, hasLegacyWorker }: JobBoard): number {
+  const undelayed = (queue.open.size - delayedSize) / (hasLegacyWorker ? legacySizeMax : boardSizeMax);
+  // A `RetryLaterError` turns a stored run into a delayed one, however many there are, so the total is limited too.
+  // Workers of 0.3.0 do not know this limit, and would keep deleting the marker.
+  const total = queue.open.size / (boardSizeMax + delayedSizeMax);
+  return total > undelayed && calls.listMembersWithoutControls().length === 0 ? total : undelayed;
 }
 
 /** Sets a `full` marker when the used fraction of its limit exceeds 1, and clears it below 0.9. */

@@ -87,11 +87,16 @@ export class QueueCalls {
   }
 
   /**
-   * Throws `incompatible` while a member runs 0.3.0 or earlier. A member without a link does not count, because an
-   * operator needs the controls most while nodes are failing.
+   * The members that run 0.3.0 or earlier. A member without a link does not count, because an operator needs the
+   * controls most while nodes are failing.
    */
+  listMembersWithoutControls(): readonly string[] {
+    return findMembersWithout(this.#host.clusterParts, jobControlsCapability, 'capable');
+  }
+
+  /** Throws `incompatible` while a member runs 0.3.0 or earlier. */
   requireControls(action: string): void {
-    const legacy = findMembersWithout(this.#host.clusterParts, jobControlsCapability, 'capable');
+    const legacy = this.listMembersWithoutControls();
     if (legacy.length === 0) return;
     throw new ClusterError('incompatible', `to ${action}, first upgrade ${legacy.slice(0, 10).join(', ')}`, {
       ran: false,
