@@ -129,8 +129,9 @@ function Runs({ name, mayChange }: { name: string; mayChange: boolean }): VNode 
   );
 }
 
-function Outcome({ run: { progress, result, error, lastError, isCancelled } }: { run: JobInfo }): VNode {
-  if (error === undefined) return <Value of={progress ?? result} />;
+function Outcome({ run: { state, progress, result, error, lastError, isCancelled } }: { run: JobInfo }): VNode {
+  const awaitsRetry = state === 'waiting' && lastError !== undefined;
+  if (error === undefined && !awaitsRetry) return <Value of={progress ?? result} />;
   return <Value of={lastError === undefined || isCancelled ? error : errorToLines(lastError).join('\n')} isText />;
 }
 

@@ -112,7 +112,7 @@ export interface JobStatus<Result = unknown> {
   /** The node that runs it, or that ended it. */
   readonly node?: string;
   readonly result?: Result;
-  /** Why the run failed, or why it waits for another attempt. */
+  /** Why the run failed, or why a schema has refused its input. A run that awaits a retry has only `lastError`. */
   readonly error?: string;
   /** The latest error of a handler or a schema, with its stack and cause. It stays until the run is `done`. */
   readonly lastError?: ErrorRecord;

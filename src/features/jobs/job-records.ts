@@ -151,7 +151,6 @@ function runToInfo(run: RunRecord, node: string | undefined): JobInfo {
   // `refusal` is the error with which the schema rejected the input. It is shown only while the run waits after that
   // attempt.
   const isInputRejected = typeof refusal === 'string' && node === undefined && attempt > 0;
-  const error = isInputRejected ? refusal : lastError?.message;
   return {
     id,
     state: node === undefined ? 'waiting' : 'running',
@@ -161,7 +160,7 @@ function runToInfo(run: RunRecord, node: string | undefined): JobInfo {
     ...(dueAtMs !== undefined && { dueAtMs }),
     ...(priority !== undefined && { priority }),
     ...(progress !== undefined && { progress }),
-    ...(error !== undefined && node === undefined && { error }),
+    ...(isInputRejected && { error: refusal }),
     ...(lastError && { lastError }),
     ...(input !== undefined && { input: showJobValue(input, packed) }),
   };

@@ -924,7 +924,7 @@ describeStores('the failure of a run', () => {
     assert.deepEqual(
       all.map((one) => [one?.state, one?.error, one?.lastError?.name, one?.lastError?.cause?.code]),
       [
-        ['waiting', 'fetch failed', 'TypeError', 'ECONNREFUSED'],
+        ['waiting', undefined, 'TypeError', 'ECONNREFUSED'],
         ['running', undefined, 'TypeError', 'ECONNREFUSED'],
         ['failed', 'fetch failed', 'TypeError', 'ECONNREFUSED'],
       ],
@@ -1019,7 +1019,7 @@ describeStores('the failure of a run', () => {
     });
     await start('x');
     await sim.pass(5500);
-    assert.deepEqual([runs.length, (await status('x'))?.error], [3, 'busy']);
+    assert.deepEqual([runs.length, (await status('x'))?.lastError?.message], [3, 'busy']);
     const { state, attempt, lastError } = await wait('x');
     assert.deepEqual([state, attempt, lastError, runs.length], ['done', 1, undefined, 4]);
     for (const time of [{}, { delayMs: NaN }, { delayMs: -1 }, { at: new Date('soon') }, { delayMs: 1, at: 1 }]) {

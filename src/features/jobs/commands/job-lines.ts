@@ -17,7 +17,8 @@ export function jobToLine({ name, nodes, runs, error, isPaused }: JobSummary): s
 
 /** Formats a run without its input and result. */
 export function runToLine(run: JobInfo): string {
-  const { id, attempt, node, dueAtMs, endedAtMs, error, isCancelled, priority, lastError } = run;
+  const { id, attempt, node, dueAtMs, endedAtMs, isCancelled, priority, lastError } = run;
+  const error = run.error ?? (run.state === 'waiting' ? lastError?.message : undefined);
   const parts = [
     toListState(run),
     dueAtMs !== undefined && ` until ${timeToText(dueAtMs)}`,
