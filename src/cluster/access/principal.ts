@@ -146,7 +146,7 @@ export class Principal {
   require(permission: Permission, name: string): void {
     if (this.allows(permission, name)) return;
     if (permission === 'publish' && isStatusEventTopic(name, this)) throw createStatusEventRefusal();
-    if (permission === 'edge-publish' && isTenantStatusEventTopic(name, this)) throw createStatusEventRefusal();
+    if (permission === 'edge-publish' && isHubStatusEventTopic(name, this)) throw createStatusEventRefusal();
     if (permission === 'follow' && isFileStream(name)) throw createFileStreamRefusal();
     // An account gets `edge-publish` from its permission `publish`, so the error names that one.
     throw this.#createRefusal(
@@ -234,7 +234,7 @@ const scopeRestrictions: {
   manage: (area) => area,
   edge: (name) => name,
   'edge-publish': (topic, principal) =>
-    isTenantStatusEventTopic(topic, principal) ? undefined : findWritable(topic, principal),
+    isHubStatusEventTopic(topic, principal) ? undefined : findWritable(topic, principal),
   // System topics are refused unless the stream names the topic explicitly, as when a hub collects the audit logs of
   // its edges. That is safe because a record is only stored and not published, so no node acts on it.
   record: (record, { scope }) => {
@@ -345,11 +345,11 @@ function isStatusEventTopic(topic: string, { scope }: Principal): boolean {
 }
 
 /**
- * Checks whether an edge would publish a status event inside a tenant. That is refused, because the tenants of an edge
- * are not those of its hub.
+ * Checks whether an edge would publish a status event inside a tenant, or about an edge. That is refused, because the
+ * tenants and edges of an edge are not those of its hub.
  */
-function isTenantStatusEventTopic(topic: string, { scope }: Principal): boolean {
-  return isNodeStatusTopic(topic) && `${scope.prefix ?? ''}${topic}`.startsWith('/$tenant/');
+function isHubStatusEventTopic(topic: string, { scope }: Principal): boolean {
+  return isNodeStatusTopic(topic) && /^\/(?:\$tenant|edge-state)\//.test(`${scope.prefix ?? ''}${topic}`);
 }
 
 /**

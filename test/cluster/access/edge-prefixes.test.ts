@@ -72,6 +72,12 @@ describe('the "devices" permission at a hub whose edges have prefixes', () => {
     assert.equal(edge.allows('edge-publish', '/$tenant/acme/device/boiler/b1/unregistered'), false);
   });
 
+  it('accepts the state of an edge only below the prefix of another one', () => {
+    const edge = new LiveAccess(toAccess({ hall: everything })).principalOf('hall');
+    assert.throws(() => edge.require('edge-publish', '/edge-state/other'), /only nodes say what has/);
+    assert.equal(createHub().principalOf('hall1').allows('edge-publish', '/edge-state/other'), true);
+  });
+
   it('explains to an edge whether a wider permission would let it send a report', () => {
     const edge = new LiveAccess(toAccess({ hall: { key, publish: ['/door/*'] } })).principalOf('hall');
     const send = (topic: string) => () => edge.require('edge-publish', topic);
