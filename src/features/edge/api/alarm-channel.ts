@@ -5,12 +5,13 @@ import type { ExtensionPoint } from '../../../host/feature.js';
 export interface AnnouncementQuery {
   readonly rule: string;
   readonly key: string;
-  /** Whether the alarm is active after the change. */
-  readonly active: boolean;
-  /** How long ago the change happened. */
+  /** The `change` of the alarm, such as `raised`. */
+  readonly change: string;
+  /** How long ago the change happened. For an acknowledgement, this is the age of its alarm. */
   readonly ageMs: number;
   readonly receiver?: string;
-  readonly step?: string;
+  /** The sender as a message queue names it: a step with the hash of its recipients, or `''` for a receiver. */
+  readonly line: string;
 }
 
 /** A request that the edge responds to: `change`, which acknowledges or clears an alarm, with that alarm, and `announced` with a boolean. */

@@ -54,7 +54,11 @@ class AlarmMirrors {
     host.parts.onStop('alarms of edges', async () => this.#syncTimer.stop());
     host.clusterParts.rpc.register(
       edgeAlarmsContract,
-      { list: ({ rule }) => this.#list(rule), relay: ({ edge, request }) => this.#relay(edge, request) },
+      {
+        list: ({ rule }) => this.#list(rule),
+        relay: ({ edge, request }) => this.#relay(edge, request),
+        supersede: ({ edge, openedMs }) => this.#dropOlder(edge, openedMs),
+      },
       { id: 'node' },
     );
   }
@@ -68,6 +72,7 @@ class AlarmMirrors {
     const mirror: Mirror = { ...parts, alarms: new Map(), responses: new Map() };
     this.#mirrors.set(edge.name, mirror);
     messages.push({ kind: 'start', publish });
+    void outsideCalls(() => this.#supersedeOthers(mirror));
     const receiveAll = async (): Promise<void> => {
       for await (const message of received) this.#receive(mirror, message);
     };
@@ -75,6 +80,26 @@ class AlarmMirrors {
       .catch((error: unknown) => messages.fail(ClusterError.from(error, 'link-lost')))
       .finally(() => this.#close(mirror));
     return messages;
+  }
+
+  /** The alarms that another node has of the edge would be listed again when this node stops. Never rejects. */
+  async #supersedeOthers({ edge: { name: edge }, openedMs }: Mirror): Promise<void> {
+    const { clusterParts, parts } = this.#host;
+    const onError = (error: unknown): void => parts.logger.debug('a node keeps old alarms of an edge', { edge, error });
+    try {
+      const options = { timeoutMs: edgeTimeoutMs };
+      const responses = await clusterParts.rpc.callAll(edgeAlarmsContract, 'supersede', { edge, openedMs }, options);
+      for (const response of responses) if (response.kind === 'error') onError(response.error);
+    } catch (error) {
+      onError(error);
+    }
+  }
+
+  #dropOlder(edge: string, openedMs: number): void {
+    const mirror = this.#mirrors.get(edge);
+    if (mirror === undefined || mirror.openedMs >= openedMs) return;
+    this.#close(mirror);
+    this.#mirrors.delete(edge);
   }
 
   #close(mirror: Mirror): void {

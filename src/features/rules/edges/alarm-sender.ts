@@ -20,6 +20,8 @@ import type { AnnouncementQuery, EdgeMessage, EdgeRequest, HubMessage } from '..
 import { edgeAlarmBytesMax, edgeAlarmsMax } from './edge-alarms-contract.js';
 
 const pollIntervalMs = 2000;
+/** An alarm of which only the current values and peaks change is sent at most once in this time. */
+const trendIntervalMs = 30_000;
 /** How long the edge waits for its own message about an alarm. A `notify` step records it only after it was sent. */
 const announcementWaitMs = 3000;
 const announcementPollMs = 500;
@@ -37,7 +39,7 @@ export class AlarmSender {
   readonly #node: HostNode;
   readonly #messages = new PushQueue<EdgeMessage>();
   /** The alarms that the hub has, by `placeOf`. */
-  readonly #sent = new Map<string, { readonly alarm: Alarm; readonly json: string }>();
+  readonly #sent = new Map<string, { readonly alarm: Alarm; readonly sentMs: number }>();
   #wasPartial: boolean | undefined;
   #isEnded = false;
 
@@ -94,8 +96,9 @@ export class AlarmSender {
     // While keys move between nodes, an alarm that the list does not have may still be active.
     const ended = [...this.#sent].filter(([place]) => !isMoving && !places.has(place));
     for (const [place] of ended) this.#sent.delete(place);
-    const changed = listed.filter((alarm) => this.#sent.get(placeOf(alarm))?.json !== toJson(alarm));
-    for (const alarm of changed) this.#sent.set(placeOf(alarm), { alarm, json: toJson(alarm) });
+    const nowMs = this.#node.parts.clock.now();
+    const changed = listed.filter((alarm) => this.#isDue(alarm, nowMs));
+    for (const alarm of changed) this.#sent.set(placeOf(alarm), { alarm, sentMs: nowMs });
     const partial = isIncomplete || found.length > edgeAlarmsMax;
     if (changed.length + ended.length === 0 && partial === this.#wasPartial) return;
     this.#wasPartial = partial;
@@ -103,10 +106,18 @@ export class AlarmSender {
     this.#messages.push({ kind: 'alarms', changed, ended: endedKeys, partial });
   }
 
-  async #addDeliveries(alarms: readonly Alarm[]): Promise<readonly Alarm[]> {
+  #isDue(alarm: Alarm, nowMs: number): boolean {
+    const sent = this.#sent.get(placeOf(alarm));
+    if (sent === undefined) return true;
+    if (nowMs - sent.sentMs >= trendIntervalMs) return toJson(alarm) !== toJson(sent.alarm);
+    // Only the trend changes the readings of an alarm without changing another field too.
+    return toJson({ ...alarm, readings: [] }) !== toJson({ ...sent.alarm, readings: [] });
+  }
+
+  async #addDeliveries(alarms: readonly Alarm[], line?: string): Promise<readonly Alarm[]> {
     if (alarms.length === 0) return alarms;
     const page = { alarms, total: alarms.length, partial: false };
-    return (await addDeliveries(this.#node, await placementOf(this.#node), page)).alarms;
+    return (await addDeliveries(this.#node, await placementOf(this.#node), page, line)).alarms;
   }
 
   async #respond({ id, ...request }: EdgeRequest & { readonly id: number }): Promise<void> {
@@ -124,9 +135,9 @@ export class AlarmSender {
     return limitSize(await activeAlarms(this.#node)[action](alarmRequest));
   }
 
-  /** Whether a receiver or step of the same name has announced the same change here, or is about to. */
+  /** Whether the same receiver or step has announced the same change here. A receiver may also be about to. */
   async #isAnnounced(query: AnnouncementQuery): Promise<boolean> {
-    const { rule, key, receiver, ageMs } = query;
+    const { rule, key, receiver, line, ageMs } = query;
     const { bus, parts } = this.#node;
     const [changedMs, untilMs] = [parts.clock.wallMs() - ageMs, parts.clock.now() + announcementWaitMs];
     const { responders } = bus.explain(`${alarmTopic(rule, key)}/acknowledge`);
@@ -136,7 +147,7 @@ export class AlarmSender {
     const times = { raisedMs: changedMs, atMs: changedMs };
     const any = { id: anyAlarmId, rule, key, ...times, active: true, seen: false, value: null };
     for (;;) {
-      const [alarm] = await this.#addDeliveries([{ ...any, change: 'raised', severity: 'info' }]);
+      const [alarm] = await this.#addDeliveries([{ ...any, change: 'raised', severity: 'info' }], line);
       if (alarm?.deliveries?.some((delivery) => covers(delivery, query, changedMs)) === true) return true;
       if (parts.clock.now() >= untilMs) return false;
       await sleep(parts.clock, announcementPollMs);
@@ -145,10 +156,13 @@ export class AlarmSender {
 }
 
 /** Whether the edge's newest message about an alarm makes the hub's message about its change at `changedMs` needless. */
-function covers(delivery: AlarmDelivery, { receiver, step, active }: AnnouncementQuery, changedMs: number): boolean {
+function covers(delivery: AlarmDelivery, query: AnnouncementQuery, changedMs: number): boolean {
   const { state, change, failures, sentMs = -Infinity } = delivery;
-  const isSameSender = delivery.step === step && (receiver === undefined || delivery.receiver === receiver);
-  if (!isSameSender || failures > 0 || state === 'failed') return false;
+  const [{ receiver }, active] = [query, query.change !== 'cleared'];
+  if (failures > 0 || state === 'failed') return false;
+  // A receiver of the hub checks again whether a waiting message was sent. A step does not.
+  if (receiver === undefined ? state !== 'sent' : delivery.receiver !== receiver) return false;
+  if (query.change === 'seen' && change !== 'seen') return false;
   // The end of an alarm must not follow the edge's message that it has begun again.
   if (!active && change !== 'cleared') return sentMs > changedMs + sameChangeMs;
   return active === (change !== 'cleared') && (state === 'waiting' || sentMs >= changedMs - sameChangeMs);

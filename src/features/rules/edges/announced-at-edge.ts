@@ -11,25 +11,28 @@ import { edgeTimeoutMs } from './edge-alarms-contract.js';
 import { callEdge, hasEdges } from './with-edge-alarms.js';
 
 /** The receiver or the `notify` step that is about to announce a change of an alarm. */
-export type Announcer = Pick<AnnouncementQuery, 'receiver' | 'step'>;
+export type Announcer = Pick<AnnouncementQuery, 'receiver' | 'line'>;
 
 /**
- * Checks whether the edge of an alarm's device announces the same change itself, through a rule and a receiver or step
- * of the same names. The hub then sends no second message. Returns `undefined` if no edge can have done so.
+ * Checks whether the edge of an alarm's device announces the same change itself, through a rule and a receiver of the
+ * same names, or the same step with the same recipients. The hub then sends no second message. Returns `undefined` if
+ * no edge can have done so.
  *
  * The promise never rejects. Without a response it resolves with false, because two messages are better than none.
  */
 export function checkAnnouncedAtEdge(node: HostNode, alarm: Alarm, announcer: Announcer): Promise<boolean> | undefined {
   if (!hasEdges(node.rpc) || !hasDirectory(node)) return undefined;
-  const { rule, key, active, atMs } = alarm;
+  const { rule, key, change } = alarm;
+  // An acknowledgement is copied to the other side later, so its times differ. An alarm has only one, however.
+  const sinceMs = change === 'seen' ? alarm.raisedMs : alarm.atMs;
   const device = findName(alarmToDevice(alarm));
   if (device === undefined || findTenant(device) !== undefined) return undefined;
   const { clock } = node.parts;
   const query = async (): Promise<boolean> => {
     const { edge } = await readCompleteInfo(node, device);
     if (edge === undefined) return false;
-    const change = { rule, key, active, ageMs: clock.wallMs() - atMs, ...announcer };
-    return (await callEdge(node.rpc, edge, { kind: 'announced', query: change })) === true;
+    const announcement = { rule, key, change, ageMs: clock.wallMs() - sinceMs, ...announcer };
+    return (await callEdge(node.rpc, edge, { kind: 'announced', query: announcement })) === true;
   };
   const response = outsideCalls(query).catch((error: unknown) => {
     node.parts.logger.debug('an edge has not said whether it announces an alarm', { rule, device, error });

@@ -27,6 +27,8 @@ export const edgeAlarmsContract = defineService('scalebus.edge-alarms', {
   version: '1.0.0',
   methods: {
     list: call<{ readonly rule?: string | undefined }, readonly EdgeAlarmList[]>({ idempotent: true }),
+    /** Drops what the node has of an edge from before this channel, which another node serves. */
+    supersede: call<Pick<EdgeAlarmList, 'edge' | 'openedMs'>>({ idempotent: true }),
     /** Passes a request on to an edge. Returns `null` if that edge is not connected to this node. */
     relay: call<{ readonly edge: string; readonly request: EdgeRequest }, Alarm | boolean | null>(),
   },

@@ -53,7 +53,6 @@ export async function callEdge(rpc: Rpc, edge: string, request: EdgeRequest): Pr
 export async function findTwins(
   own: Pick<Alarms, 'list'>,
   ofEdges: readonly Alarm[],
-  rule?: string,
 ): Promise<{ readonly twins: ReadonlyMap<Alarm, Alarm>; readonly namesakes: readonly Alarm[] }> {
   const places = new Set(ofEdges.map(placeOf));
   const withDevices = new Map(
@@ -61,15 +60,17 @@ export async function findTwins(
   );
   const twins = new Map<Alarm, Alarm>();
   const namesakes: Alarm[] = [];
-  if (ofEdges.length === 0) return { twins, namesakes };
-  for await (const { alarms } of eachPage((after) => own.list({ rule, after, limit: 1000 }))) {
-    for (const alarm of alarms) {
-      if (!places.has(placeOf(alarm))) continue;
-      namesakes.push(alarm);
-      const twin = withDevices.get(placeWithDevice(alarm));
-      if (twin !== undefined) twins.set(twin, alarm);
+  const scan = async (rule: string): Promise<void> => {
+    for await (const { alarms } of eachPage((after) => own.list({ rule, after, limit: 1000 }))) {
+      for (const alarm of alarms) {
+        if (!places.has(placeOf(alarm))) continue;
+        namesakes.push(alarm);
+        const twin = withDevices.get(placeWithDevice(alarm));
+        if (twin !== undefined) twins.set(twin, alarm);
+      }
     }
-  }
+  };
+  await Promise.all(Array.from(new Set(ofEdges.map(({ rule }) => rule)), scan));
   return { twins, namesakes };
 }
 
@@ -95,7 +96,7 @@ async function list(rpc: Rpc, own: ActiveAlarms, query: AlarmQuery | undefined):
   const { next: ownNext, ...page } = await own.list(query);
   const { rule, after = '', limit = 100 } = query ?? {};
   const edges = await readEdges(rpc, rule);
-  const { twins } = await findTwins(own, edges.alarms, rule);
+  const { twins } = await findTwins(own, edges.alarms);
   const twinIds = new Set(Array.from(twins.values(), ({ id }) => id));
   const rows = [
     ...page.alarms.filter(({ id }) => !twinIds.has(id)),
@@ -133,7 +134,7 @@ async function change(rpc: Rpc, own: ActiveAlarms, action: AlarmCommand['wish'],
     const changed = await callEdge(rpc, alarm.edge ?? '', { kind: 'change', command });
     return typeof changed === 'boolean' ? alarm : changed;
   };
-  const { twins, namesakes } = await findTwins(own, ofEdges, rule);
+  const { twins, namesakes } = await findTwins(own, ofEdges);
   const [ownAlarm] = namesakes;
   const meansOwn = edge === undefined && ownAlarm !== undefined && ownAlarm.id === (request.id ?? ownAlarm.id);
   const selected = meansOwn

@@ -9,9 +9,15 @@ import { queryDeliveries, queueToRole } from './stored-queue.js';
 /**
  * Adds to each alarm of a page the delivery status of its notifications. They are in the message queue of its rule, and
  * in those of the receivers (mail, webhook or chat) of its tenant. Each queue lives on one node and is addressed by its
- * `role` name. A queue that does not respond is skipped, so that it cannot hide an alarm.
+ * `role` name. A queue that does not respond is skipped, so that it cannot hide an alarm. With `line`, only the
+ * messages of that sender count (see `QueuedMessage`).
  */
-export async function addDeliveries(node: HostNode, placement: Placement, page: AlarmPage): Promise<AlarmPage> {
+export async function addDeliveries(
+  node: HostNode,
+  placement: Placement,
+  page: AlarmPage,
+  line?: string,
+): Promise<AlarmPage> {
   const queriesByRole = new Map<string, { readonly receiver: string | undefined; readonly alarms: Alarm[] }>();
   const add = (role: string, receiver: string | undefined, alarm: Alarm): void => {
     const query = queriesByRole.get(role) ?? { receiver, alarms: [] };
@@ -26,7 +32,9 @@ export async function addDeliveries(node: HostNode, placement: Placement, page: 
   const deps = { placement, codec: createLocalHost(node.parts).codec };
   // Skip queues that no node owns, such as that of a rule without a `notify` step.
   const queries = [...queriesByRole].filter(([role]) => placement.explain(role, '').owner !== undefined);
-  const results = await Promise.allSettled(queries.map(([role, { alarms }]) => queryDeliveries(deps, role, alarms)));
+  const results = await Promise.allSettled(
+    queries.map(([role, { alarms }]) => queryDeliveries(deps, role, alarms, line)),
+  );
   const deliveriesByAlarm = new Map<Alarm, readonly AlarmDelivery[]>();
   for (const [at, [, { receiver, alarms }]] of queries.entries()) {
     const result = results[at];

@@ -48,8 +48,8 @@ class NodeReceivers implements QueueHost {
     return tenant !== undefined && this.#host.parts.access.findTenant(tenant)?.phase !== undefined;
   }
 
-  checkAnnouncedAtEdge(alarm: Alarm, step: string): Promise<boolean> | undefined {
-    return checkAnnouncedAtEdge(this.#host, alarm, { step });
+  checkAnnouncedAtEdge(alarm: Alarm, line: string): Promise<boolean> | undefined {
+    return checkAnnouncedAtEdge(this.#host, alarm, { line });
   }
 
   async start(name: string, settings: ReceiverSettings): Promise<RunningReceiver> {

@@ -127,7 +127,7 @@ export class RuleMessages implements StepMessages {
 
   checkAnnouncedAtEdge(stepMessage: StepMessage): Promise<boolean> | undefined {
     const [alarm, { step = '' }] = [findAlarm(stepMessage), stepMessage.context];
-    const response = alarm && this.#deps.host?.queues?.checkAnnouncedAtEdge(alarm, step);
+    const response = alarm && this.#deps.host?.queues?.checkAnnouncedAtEdge(alarm, toLine(stepMessage));
     if (alarm === undefined || response === undefined) return undefined;
     // The messages about an alarm stay in order, and a step that has announced an alarm itself also announces its end.
     const id = `${step} ${alarm.key}`;
@@ -224,8 +224,7 @@ export class RuleMessages implements StepMessages {
       // A newer message replaces a waiting one with the same `place` and `line`. `place` is what the message is about:
       // its alarm, or else the key by which it is throttled, because only the newest message for such a key is useful.
       place: alarm === undefined ? `${this.#rule} ${toHash(limitKey ?? event.id)}` : placeOf(alarm),
-      // The sender: the step, with its recipients and its `forEach` item.
-      line: `${step} ${toHash(`${target} ${toStepItemId(step, event)}`)}`,
+      line: toLine(stepMessage),
       // Messages of one group can be joined into one batch. `share` is the fraction of a batch that this message fills.
       group: `${step} ${toHash(`${target} ${address} ${limitKey ?? ''}`)}`,
       share: joinedBytesMax === undefined ? 1 : (utf8Length(text) + 1) / joinedBytesMax,
@@ -280,6 +279,13 @@ export class RuleMessages implements StepMessages {
  */
 function findAlarm({ context, event }: StepMessage): Alarm | undefined {
   return AlarmMessages.of(context) !== undefined && isAlarm(event.output) ? event.output : undefined;
+}
+
+/** Identifies the sender of a message: the step, with its recipients and its `forEach` item. */
+function toLine({ context, event }: StepMessage): string {
+  const { step = '' } = context;
+  const { target } = must(NotifySteps.of(context)?.senders.get(step), 'the step of a message');
+  return `${step} ${toHash(`${target} ${toStepItemId(step, event)}`)}`;
 }
 
 /**

@@ -122,7 +122,7 @@ export class RunningReceiver {
 
   async #isLeftToEdge(alarm: Alarm): Promise<boolean> {
     const { clock } = this.#host.parts;
-    if ((await checkAnnouncedAtEdge(this.#host, alarm, { receiver: this.#name })) !== true) return false;
+    if ((await checkAnnouncedAtEdge(this.#host, alarm, { receiver: this.#name, line: '' })) !== true) return false;
     // The edge may only have queued its message. If it then fails to send it, the reconciliation finds that out.
     if (clock.wallMs() - alarm.atMs < reconcileIntervalMs) this.#reconcileTimer.set(clock.now() + edgeRecheckMs);
     return true;

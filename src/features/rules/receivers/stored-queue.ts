@@ -35,7 +35,7 @@ export interface QueueHost {
   /** True while the tenant or this node must not send anything. */
   isSuspended(tenant: string | undefined): boolean;
   /** See `checkAnnouncedAtEdge`. */
-  checkAnnouncedAtEdge(alarm: Alarm, step: string): Promise<boolean> | undefined;
+  checkAnnouncedAtEdge(alarm: Alarm, line: string): Promise<boolean> | undefined;
 }
 
 export interface StoredQueueDeps {
@@ -76,7 +76,7 @@ export type AlarmRef = Pick<Alarm, 'rule' | 'key' | 'id'>;
 type Request =
   | readonly ['add', Arrival]
   | readonly ['changed', readonly Alarm[]]
-  | readonly ['deliveries', readonly AlarmRef[]]
+  | readonly ['deliveries', readonly (AlarmRef & { readonly line?: string })[]]
   | readonly ['summary', when?: 'after sends'];
 
 /**
@@ -119,8 +119,12 @@ export async function queryDeliveries(
   { placement, codec }: { readonly placement: Pick<Placement, 'call'>; readonly codec: Codec },
   role: string,
   alarms: readonly AlarmRef[],
+  line?: string,
 ): Promise<readonly (readonly AlarmDelivery[])[]> {
-  const request: Request = ['deliveries', alarms.map(({ rule, key, id }) => ({ rule, key, id }))];
+  const request: Request = [
+    'deliveries',
+    alarms.map(({ rule, key, id }) => ({ rule, key, id, ...(line !== undefined && { line }) })),
+  ];
   const response = await placement.call({
     role,
     key: callKey,

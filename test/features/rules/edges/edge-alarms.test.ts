@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
+import { PushQueue } from '../../../../src/base/collections/push-queue.js';
 import { toJson } from '../../../../src/base/plain-json.js';
 import { alarmToDevice } from '../../../../src/cluster/access/alarm-device.js';
 import type { Alarm, AlarmPage } from '../../../../src/features/rules/api/rule-state.js';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
+import { alarmMirrorsOf } from '../../../../src/features/rules/edges/alarm-mirrors.js';
 import { readEdgeAlarm } from '../../../../src/features/rules/edges/read-edge-alarm.js';
 import { alarmsContract } from '../../../../src/features/rules/operations.js';
+import { hostOf } from '../../../../src/host/host-of.js';
 import { HttpClient, type HttpRequest } from '../../../../src/io/http-client/http-client.js';
 import { sentToText } from '../../../console/sent-text.js';
 import type { PairOptions } from '../../edge/edge-pair.js';
@@ -14,6 +17,11 @@ import { EdgeSite, leakRule } from '../../edge/edge-site.js';
 const sides = ['hub', 'edge'] as const;
 const toLine = ({ rule, key, edge, seen }: Alarm): string =>
   [rule, key, edge, seen && 'seen'].filter(Boolean).join(' ');
+
+/** The recipient is written alike on both sides. Only the text says which side has sent a message. */
+function notifyRule(url: string, more = '', webhook = 'http://web/ops'): string {
+  return leakRule(undefined, 'leak', `notify: { webhook: "${webhook}", text: "${url} {alarm.change}", ${more} }`);
+}
 
 async function openSite(options?: PairOptions): Promise<EdgeSite> {
   const site = new EdgeSite(options);
@@ -91,6 +99,32 @@ describe('the alarms of an edge at its hub @slow', () => {
     }
   });
 
+  it('are dropped by a node of the hub when the edge connects to another one', async () => {
+    const site = await openSite({ others: ['hub2'] });
+    const other = await site.settle(site.cluster.start('hub2', { accounts: { edge1: 'the key of the first edge' } }));
+    await site.apply('edge', leakRule());
+    await site.report('leak/k1', { wet: true }, 5000);
+    await site.cut();
+    alarmMirrorsOf(hostOf(other)).serve(new PushQueue(), other.parts.access.principalOf('edge1'));
+    await site.cluster.pass(5000);
+    assert.deepEqual(await lines(site, 'hub'), []);
+    await site.settle(site.cluster.stop('hub2'), 60_000);
+    assert.deepEqual(await lines(site, 'hub'), []);
+  });
+
+  it('get their current values less often than their changes', async () => {
+    const site = await openSite();
+    await site.apply('edge', leakRule('raise: value.properties.level > 10'));
+    const seen = new Set<unknown>();
+    for (let level = 11; level < 31; level += 1) {
+      await site.report('leak/k1', { level }, 2500);
+      seen.add((await site.alarms('hub'))[0]?.readings?.[0]?.current);
+    }
+    assert.equal(seen.size, 2);
+    await site.cluster.pass(35_000);
+    assert.equal((await site.alarms('hub'))[0]?.readings?.[0]?.current, 30);
+  });
+
   it('are limited to what the account may publish, and to valid ones', async () => {
     const site = await openSite({ account: { publish: ['/device/**', '/alarm/leak/*'], devices: ['leak/k1'] } });
     await site.apply('edge', leakRule(), leakRule(undefined, 'private'));
@@ -110,18 +144,18 @@ for (const [way, toDocuments] of [
     'a receiver',
     (url: string) => [leakRule(), `{ kind: receiver, name: ops, webhook: { url: "${url}" }, groupWait: 1s }`],
   ],
-  [
-    'a notify step',
-    (url: string) => [leakRule(undefined, 'leak', `notify: { webhook: "${url}", text: "{alarm.change}" }`)],
-  ],
+  ['a notify step', (url: string) => [notifyRule(url)]],
 ] as const) {
   describe(`the messages of ${way} with the same rule at a hub and its edge @slow`, () => {
     let messages: string[];
     let failingPath: string | undefined;
     beforeEach(() => {
       [messages, failingPath] = [[], undefined];
-      mock.method(HttpClient.prototype, 'request', async ({ path, body }: HttpRequest) => {
-        if (path !== failingPath) messages.push(`${path} ${/raised|cleared/.exec(sentToText(body ?? ''))?.[0]}`);
+      mock.method(HttpClient.prototype, 'request', async (request: HttpRequest) => {
+        const text = sentToText(request.body ?? '');
+        const path = /\/(?:hub|edge)\b/.exec(request.path + text)?.[0];
+        const change = /"change":"(\w+)"/.exec(text)?.[1] ?? /raised|seen|cleared/.exec(text)?.[0];
+        if (path !== failingPath) messages.push(`${path} ${change}`);
         return { status: path === failingPath ? 500 : 200, contentType: '', text: '', bytes: new Uint8Array() };
       });
     });
@@ -140,6 +174,31 @@ for (const [way, toDocuments] of [
       await site.report('leak/k1', { wet: false }, 400_000);
       assert.deepEqual(messages, ['/edge raised', '/edge cleared']);
     });
+
+    it('announce an acknowledgement once, although it is copied later', async () => {
+      const site = await openWith();
+      await site.report('leak/k1', { wet: true }, 400_000);
+      await site.cut();
+      await site.settle(clusterAlarms(site.edge).acknowledge({ rule: 'leak', key: 'k1' }));
+      await site.cluster.pass(10_000);
+      await site.mend(400_000);
+      assert.deepEqual(await lines(site, 'hub'), ['leak k1 edge1 seen']);
+      assert.deepEqual(messages, ['/edge raised', '/edge seen']);
+    });
+
+    if (way === 'a notify step') {
+      it('are sent by both if their recipients differ', async () => {
+        const site = await openWith([notifyRule('http://web/edge', '', 'http://web/caretaker')]);
+        await site.report('leak/k1', { wet: true }, 10_000);
+        assert.deepEqual(messages.toSorted(), ['/edge raised', '/hub raised']);
+      });
+
+      it('are sent by the hub if they only wait at the edge', async () => {
+        const site = await openWith([notifyRule('http://web/edge', 'every: 1h, key: "\'all\'"')]);
+        for (const key of ['k1', 'k2']) await site.report(`leak/${key}`, { wet: true }, 10_000);
+        assert.deepEqual(messages, ['/edge raised', '/hub raised']);
+      });
+    }
 
     it('are sent by the hub if the edge has nobody to notify', async () => {
       const site = await openWith([leakRule()]);

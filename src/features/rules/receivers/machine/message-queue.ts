@@ -338,11 +338,13 @@ export class MessageQueue {
     for (const group of this.#groups.values()) if (group.failures > 0) group.dueMs = nowMs;
   }
 
-  /** Returns the delivery status of the messages about one alarm. */
-  findDeliveries(alarm: Pick<Alarm, 'rule' | 'key' | 'id'>): readonly AlarmDelivery[] {
+  /** Returns the delivery status of the messages about one alarm, or only of the one with this `line`. */
+  findDeliveries(alarm: Pick<Alarm, 'rule' | 'key' | 'id'> & { readonly line?: string }): readonly AlarmDelivery[] {
     const aboutAlarm = [...(this.#messagesByPlace.get(placeOf(alarm))?.values() ?? [])];
     return aboutAlarm.flatMap((message) =>
-      message.alarm !== undefined && [anyAlarmId, message.alarm.id].includes(alarm.id)
+      message.alarm !== undefined &&
+      [anyAlarmId, message.alarm.id].includes(alarm.id) &&
+      message.line === (alarm.line ?? message.line)
         ? toDelivery(message, message.alarm, this.#groups.get(message.group))
         : [],
     );
