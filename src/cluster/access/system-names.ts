@@ -62,6 +62,15 @@ export function findReceivedMs({ headers }: Pick<BusEvent, 'headers'>): number |
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
 }
 
+/** A device message that has waited at an edge for longer than this causes no command. A failover takes less. */
+export const lateAfterMs = 60_000;
+
+/**
+ * The header of a device message that has waited at an edge for more than `lateAfterMs`, and of what rules publish
+ * because of it. It has the time at which the message reached this cluster. Only nodes can set it.
+ */
+export const lateHeader = 'scalebus-late';
+
 /** The stream in which an edge keeps the messages of its devices until its hub has them. */
 export const outboxStream = 'scalebus-edge.outbox';
 
@@ -125,7 +134,7 @@ export function createFileStreamRefusal(): ClusterError {
 /** For each kind of sender, a pattern for the names of the headers that it cannot set. */
 const systemHeaders = {
   /** An edge has the fewest restrictions, because it must set the headers that prevent loops and detect duplicates. */
-  edge: /^(?:scalebus-(?:user|route|noted|context|received|forwarded\/caller)|mqtt-retainer)$/,
+  edge: /^(?:scalebus-(?:user|route|noted|context|received|late|forwarded\/caller)|mqtt-retainer)$/,
   /**
    * A client may set the `mqtt-` headers that control delivery, such as `mqtt-retain`. It may also be the bridge of
    * another cluster, which needs `scalebus-id`, `scalebus-via` and `scalebus-from`.

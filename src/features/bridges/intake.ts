@@ -2,7 +2,7 @@ import { must } from '../../base/assert.js';
 import { ClusterError, errorText, withoutCode } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
 import { orderHeader } from '../devices/api/machine/report-order.js';
-import { receivedHeader } from '../../cluster/access/system-names.js';
+import { lateHeader, receivedHeader } from '../../cluster/access/system-names.js';
 import { endsInTime, within } from '../../base/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToString } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
@@ -235,7 +235,12 @@ export class Intake {
       });
       // Remove the headers with which this cluster orders the reports of a device, because they mean nothing to the
       // server. If the publisher has set a route header, it is overwritten.
-      const { [orderHeader]: _order, [receivedHeader]: _received, ...headers }: Record<string, string> = event.headers;
+      const {
+        [orderHeader]: _order,
+        [receivedHeader]: _received,
+        [lateHeader]: _late,
+        ...headers
+      }: Record<string, string> = event.headers;
       headers[routeHeader] = mark;
       const value = queues.encode(event.value);
       const head = { source, id, key, headers, edge: undefined, missed: undefined };

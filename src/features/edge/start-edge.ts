@@ -75,10 +75,12 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
     logger,
     health: healthOf(host),
     lost: edgeMetrics.lost.in(metrics),
+    throttle,
+    codec: deps.codec,
     progress: { log: undefined, sequence: 0 },
   };
   const agent = new EdgeAgent({
-    dial: () => dialHub(host, options.name, { choice, port: deps.port, throttle, edgeParts }),
+    dial: () => dialHub(host, options.name, { choice, port: deps.port, edgeParts }),
     streams: new EdgeStreams(streams, local, holds, paths),
     storedPlan: plan,
     clock,
@@ -97,7 +99,6 @@ export function startEdge(host: FeatureHost, options: ResolvedEdgeOptions, deps:
 interface DialParts {
   readonly choice: HubChoice;
   readonly port: HubPort;
-  readonly throttle: ByteThrottle | undefined;
   readonly edgeParts: OutboxParts & StatusParts;
 }
 
@@ -109,7 +110,7 @@ interface DialParts {
 async function dialHub(
   host: FeatureHost,
   name: string,
-  { choice, port, throttle, edgeParts }: DialParts,
+  { choice, port, edgeParts }: DialParts,
 ): Promise<HubConnection> {
   const { clock, logger, metrics } = host.environment;
   const { bus, rpc: services, streamTable: table } = host.clusterParts;
@@ -160,7 +161,7 @@ async function dialHub(
     hub: link.hub,
     plan: (offered, signal) => client.plan({ offered }, { signal }),
     position: (target, log) => client.position({ stream: target, log }, singleAttempt),
-    open: (requested, log) => openChannel(client, requested.target, { log, throttle }),
+    open: (requested, log) => openChannel(client, requested.target, { log, throttle: edgeParts.throttle }),
     close,
   };
 }

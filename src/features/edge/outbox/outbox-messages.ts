@@ -10,6 +10,8 @@
 export interface OutboxEntry {
   /** The edge's node that sends the event. */
   readonly node: string;
+  /** The id of the outbox's log. A wiped or replaced edge has a new one, and its clock may be behind. */
+  readonly log: string;
   readonly attempt: number;
   /**
    * The position and time of the record. Only both together identify it, because a log that has lost its last records

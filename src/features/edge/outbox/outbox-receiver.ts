@@ -3,7 +3,7 @@ import { ClusterError, readField } from '../../../base/errors.js';
 import { toHeapBytes } from '../../../base/heap-bytes.js';
 import type { Principal } from '../../../cluster/access/principal.js';
 import { isLabelSelector } from '../../../cluster/access/scope.js';
-import { receivedHeader } from '../../../cluster/access/system-names.js';
+import { lateAfterMs, lateHeader, receivedHeader } from '../../../cluster/access/system-names.js';
 import type { PackedPublishOptions } from '../../../cluster/bus/publish-options.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import { perNode } from '../../../host/host-of.js';
@@ -82,9 +82,9 @@ export class OutboxReceiver {
     if ((this.#open.events += 1) === 1) this.#host.environment.clock.afterTurn(() => void this.#respond());
   }
 
-  #isRepeated({ node, sequence, timeMs }: OutboxEntry): boolean {
+  #isRepeated({ node, log, sequence, timeMs }: OutboxEntry): boolean {
     const last = this.#lastAccepted.get(`${this.#link.edge.name} ${node}`);
-    return last !== undefined && sequence <= last.sequence && timeMs <= last.timeMs;
+    return last?.log === log && sequence <= last.sequence && timeMs <= last.timeMs;
   }
 
   #accept(entry: OutboxEntry): void {
@@ -116,10 +116,7 @@ export class OutboxReceiver {
     const { clusterParts, environment } = this.#host;
     const { topic, value } = event;
     const isDelayed = ageMs >= delayedMsMin;
-    const receivedMs = Math.round(environment.clock.wallMs() - ageMs);
-    const options = isDelayed
-      ? { ...event.options, headers: { ...event.options.headers, [receivedHeader]: String(receivedMs) } }
-      : event.options;
+    const options = isDelayed ? withDelay(event.options, ageMs, environment.clock.wallMs()) : event.options;
     const sinks = durablePublisherOf(this.#host);
     if (sinks?.isNeeded(topic) === true) {
       const id = `${this.#link.edge.name} ${sequence} ${timeMs}`;
@@ -177,6 +174,13 @@ export class OutboxReceiver {
   }
 }
 
+/** Adds the headers of an event that has waited at its edge. */
+function withDelay(options: PackedPublishOptions, ageMs: number, nowMs: number): PackedPublishOptions {
+  const headers: Record<string, string> = { ...options.headers, [receivedHeader]: String(Math.round(nowMs - ageMs)) };
+  if (ageMs > lateAfterMs) headers[lateHeader] = String(Math.round(nowMs));
+  return { ...options, headers };
+}
+
 /** Validates the entry that an edge has sent. Throws `protocol`. */
 function readEntry(input: unknown): OutboxEntry {
   const numberOf = (name: string): number => {
@@ -184,9 +188,13 @@ function readEntry(input: unknown): OutboxEntry {
     if (typeof number === 'number' && number >= 0 && number <= Number.MAX_SAFE_INTEGER) return number;
     throw new ClusterError('protocol', `an event from the outbox of an edge has no valid ${name}`);
   };
-  const node = readField(input, 'node');
+  const stringOf = (name: string): string => {
+    const text = readField(input, name);
+    return typeof text === 'string' && text.length <= 256 ? text : '';
+  };
   return {
-    node: typeof node === 'string' && node.length <= 256 ? node : '',
+    node: stringOf('node'),
+    log: stringOf('log'),
     attempt: numberOf('attempt'),
     sequence: numberOf('sequence'),
     timeMs: numberOf('timeMs'),

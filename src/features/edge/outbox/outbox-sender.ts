@@ -11,9 +11,11 @@ import { matchesPattern, topicToSegments } from '../../../base/topic.js';
 import { findReceivedMs, outboxStream } from '../../../cluster/access/system-names.js';
 import { singleAttempt } from '../../../cluster/rpc/machine/retry-policy.js';
 import type { NodeHealth } from '../../../host/node-health.js';
+import type { Codec } from '../../../io/codec/api.js';
 import type { Counter } from '../../../io/metrics/api.js';
 import type { StreamEvent, StreamGap, StreamSettings } from '../../../state/streams/api.js';
 import type { NodeStreams } from '../../../state/streams/api/engine.js';
+import type { ByteThrottle } from '../byte-throttle.js';
 import { type OutboxEntry, type OutboxResponse, outboxWindow } from './outbox-messages.js';
 import { toOutboxTopics } from './outbox-topics.js';
 
@@ -27,6 +29,9 @@ export interface OutboxParts {
   readonly logger: Logger;
   readonly health: NodeHealth;
   readonly lost: Counter;
+  /** Enforces `edge.bytesPerSecond`, for the outbox and the collected streams together. */
+  readonly throttle: ByteThrottle | undefined;
+  readonly codec: Codec;
   /** The last receipt, which may be newer than the stored position. The next connection continues from there. */
   readonly progress: { log: string | undefined; sequence: number };
 }
@@ -48,6 +53,8 @@ const consumer = 'hub';
 const outboxBytesMax = 1024 * 1024 * 1024;
 /** Interval at which the position is stored, and the pause between attempts. */
 const periodMs = 1000;
+/** Approximate size of what a message of the link adds to its event, such as the `OutboxEntry`. */
+const envelopeBytes = 100;
 
 /**
  * Sends the outbox of an edge to its hub, for the duration of one live link.
@@ -94,9 +101,11 @@ export class OutboxSender {
   /** Whether the events of a topic reach the hub through the outbox. */
   carries(topic: string): boolean {
     if (!this.#isRecording || !topic.startsWith('/device/')) return false;
-    if (this.#parts.streams.parts.directory.find(outboxStream)?.present === false) return false;
+    // Only the stream's present definition counts, because creating or changing it takes time.
+    const entry = this.#parts.streams.parts.directory.find(outboxStream);
+    if (entry?.definition.topics === undefined || !entry.present) return false;
     const segments = topicToSegments(topic);
-    for (const pattern of this.#topics) if (matchesPattern(pattern, segments)) return true;
+    for (const pattern of entry.definition.topics) if (matchesPattern(pattern, segments)) return true;
     return false;
   }
 
@@ -155,7 +164,7 @@ export class OutboxSender {
   }
 
   async #send(signal: AbortSignal): Promise<void> {
-    const { streams, clock, progress } = this.#parts;
+    const { streams, clock, progress, throttle, codec } = this.#parts;
     const { id, next = 1, consumers = [] } = await streams.hostOf(outboxStream).sourceInfo(outboxStream);
     const stream = await streams.open(outboxStream);
     const isEnded = (): boolean => signal.aborted;
@@ -170,6 +179,9 @@ export class OutboxSender {
     const from = { sequence: progress.sequence + 1 };
     for await (const event of stream.read({ from, signal, onGap: (gap) => this.#onGap(gap) })) {
       const bytes = toHeapBytes(event.value);
+      if (throttle !== undefined) {
+        await throttle.take(codec.encode([event.topic, event.value, event.headers]).length + envelopeBytes);
+      }
       while (!isEnded() && this.#mustWait(bytes)) {
         // A hub that sends no receipts never wakes this loop, so it polls too.
         await waitFor(clock, 100, (wake) => this.#responses.add(wake));
@@ -187,14 +199,16 @@ export class OutboxSender {
   }
 
   #sendEvent(event: StreamEvent, bytes: number): void {
-    const { node, clock } = this.#parts;
+    const { node, clock, progress } = this.#parts;
     const { sequence, timeMs } = event;
     const receivedMs = findReceivedMs(event) ?? timeMs;
     // The age is unknown if the clock was not set yet, as after the start of a computer without a battery.
     const ageMs = findEpochMs(receivedMs) === receivedMs ? Math.max(0, Math.round(clock.wallMs() - receivedMs)) : 0;
     // A hub closes the link over a message that is too large for it. Repeating that would block the outbox forever.
     const needsReceipt = this.#link.sendsReceipts && bytes <= outboxWindow.bytesMax;
-    const entry = needsReceipt ? { node, attempt: this.#attempt, sequence, timeMs, ageMs } : undefined;
+    const entry = needsReceipt
+      ? { node, log: progress.log ?? '', attempt: this.#attempt, sequence, timeMs, ageMs }
+      : undefined;
     if (this.#link.send(event, entry) && needsReceipt) {
       this.#inFlight.push({ sequence, bytes });
       this.#inFlightBytes += bytes;

@@ -131,6 +131,69 @@ describe('the outbox of an edge @slow', () => {
     assert.deepEqual(numbers, upTo(100));
   });
 
+  it('stays within the bandwidth of the edge', async () => {
+    const site = new EdgeSite({ edge: { bytesPerSecond: 2000 } });
+    await site.start();
+    const numbers = collectNumbers(site.hub);
+    for (const n of upTo(40)) await site.report('leak/k1', { n, text: 'x'.repeat(1000) });
+    await site.cluster.pass(10_000);
+    assert.ok(numbers.length > 10 && numbers.length < 22, `${numbers.length} reports have arrived`);
+    await site.cluster.pass(20_000);
+    assert.deepEqual(numbers, upTo(40));
+  });
+
+  it('leaves reports to the live link until its stream exists', async () => {
+    const site = new EdgeSite();
+    await site.startHub();
+    site.cluster.network.faults.isolate('edge');
+    await site.startEdge();
+    const numbers = collectNumbers(site.hub);
+    const resume = site.cluster.disk('edge').hang();
+    await site.mend(20_000);
+    site.edge.bus.publish(reports.replace('*', 'k1'), { properties: { n: 0 } });
+    await site.cluster.pass(1000);
+    resume();
+    await site.cluster.pass(5000);
+    await site.report('leak/k1', { n: 1 }, 1000);
+    assert.deepEqual(numbers, upTo(2));
+  });
+
+  it('does not take the reports of a wiped edge whose clock is behind for repetitions', async () => {
+    const site = new EdgeSite();
+    await site.start();
+    const numbers = collectNumbers(site.hub);
+    for (const n of upTo(3)) await site.report('leak/k1', { n }, 1000);
+    site.cluster.kill('edge', 'reset');
+    site.cluster.disk('edge').erase();
+    site.cluster.network.machine('edge').loop.setWallClock(-3_600_000);
+    await site.startEdge();
+    await site.cluster.pass(5000);
+    await site.report('leak/k1', { n: 3 }, 1000);
+    assert.deepEqual(numbers, upTo(4));
+  });
+
+  it('causes no command for a report that is late, but runs the other steps and later commands', async () => {
+    const site = new EdgeSite();
+    await site.start();
+    const command = (name: string): string => `command: { product: valve, device: v1, name: ${name} }`;
+    const steps = `steps: [{ ${command('first')} }, { to: /told }], escalate: [{ after: 10m, ${command('escalated')} }]`;
+    const chained = `{ kind: rule, name: chained, from: /told, ${command('chained')} }`;
+    await site.apply('hub', leakRule(undefined, 'leak', steps), chained);
+    const done: unknown[] = [];
+    site.hub.bus.respond('/device/valve/v1/command/{name}', ({ captures }) => done.push(captures['name']));
+    site.hub.bus.subscribe('/told', () => void done.push('told'));
+    await site.cut();
+    await site.report('leak/k1', { wet: true }, 120_000);
+    await site.mend(60_000);
+    assert.deepEqual(done.splice(0), ['told']);
+    await site.cluster.pass(600_000);
+    assert.ok(done.splice(0).includes('escalated'));
+    await site.cut();
+    await site.report('leak/k1', { wet: false });
+    await site.mend(60_000);
+    assert.deepEqual(done, ['first', 'told', 'chained']);
+  });
+
   it('skips the reports that the account may not publish', async () => {
     const site = new EdgeSite({ account: { devices: ['leak/k1'] } });
     await site.start();
