@@ -1,5 +1,7 @@
 import { ClientProxy, type ReadPacket, type WritePacket } from '@nestjs/microservices';
+import { defer, firstValueFrom } from 'rxjs';
 import { ClusterError } from '../../base/errors.js';
+import { endsInTime } from '../../base/time/waiting.js';
 import type { ClusterNode } from '../../node/cluster-node.js';
 import { EmitQueue } from './emit-queue.js';
 import { patternToContract, patternToTopic, toJsonData } from './message-patterns.js';
@@ -11,6 +13,8 @@ export interface ScalebusClientOptions {
   /** Time for all responses to one `send`, in milliseconds. Give `Infinity` for endless streams. @defaultValue 30000 */
   readonly timeoutMs?: number;
 }
+
+const closeTimeoutMs = 10_000;
 
 /** The `ClientProxy` for microservices that run a `ScalebusServer`. */
 export class ScalebusClient extends ClientProxy {
@@ -28,8 +32,15 @@ export class ScalebusClient extends ClientProxy {
     // The node manages the connections.
   }
 
-  close(): void {
-    // The node manages the connections.
+  /** Waits until the events that are queued in this client have been sent, for at most 10 seconds. */
+  async close(): Promise<void> {
+    // `emit` passes its event on only after these same steps, so an event that was just emitted is included.
+    await firstValueFrom(defer(async () => this.connect()));
+    const { drained } = this.#emits;
+    if (drained === undefined) return;
+    const { clock, logger } = this.#node.parts;
+    if (await endsInTime(clock, closeTimeoutMs, drained)) return;
+    logger.warn('a NestJS client was closed while events still wait; they are lost if the node stops now');
   }
 
   /** Returns the `ClusterNode`. */

@@ -183,6 +183,22 @@ describe('the NestJS transport', () => {
     });
   }
 
+  for (const awaitsClose of [true, false]) {
+    it(`sends the waiting events before the node stops, ${awaitsClose ? 'with' : 'without'} awaiting close @slow`, async () => {
+      const { seen } = (await serve('one')).get(Orders);
+      const text = 'x'.repeat(200_000);
+      cluster.network.faults.setEverywhere({ delayMinMs: 50, delayMaxMs: 50 });
+      for (let id = 0; id < 60; id += 1) client.emit('order created', { id, text });
+      if (awaitsClose) {
+        await cluster.settle(Promise.resolve(client.close()));
+        assert.equal(seen.length, 60);
+      } else await cluster.pass(1);
+      await cluster.settle(cluster.stop('client'));
+      await cluster.pass(100);
+      assert.equal(seen.length, 60);
+    });
+  }
+
   it('drops the oldest waiting events beyond queueMax', async () => {
     const orders = (await serve('one', { queueMax: 2 })).get(Orders);
     let open = (): void => undefined;
