@@ -26,6 +26,9 @@ const holdFractionMax = 0.1;
 const receiveWindowBytesMin = 48 * 1024;
 const roundTripMs = 5;
 
+/** A held call, or the function that starts a one-way call behind it. */
+type Held = ServedCall | (() => void);
+
 /**
  * Decides when the program's handlers start for the calls of other nodes. Most start immediately. The others wait, and
  * meanwhile count towards the node's limit on concurrently served calls (`servedMax`):
@@ -34,6 +37,8 @@ const roundTripMs = 5;
  *   socket read can bring seconds of handler work, which would block gossip, Raft and leases.
  * - A call that may have expired in the socket while the event loop was blocked is *held* until the rest of its link's
  *   bytes are read. If its caller has given up, these include the CANCEL frame, so no clocks need to be compared.
+ * - A one-way call waits only behind held calls of its link, to keep their order. It does not count towards the limit
+ *   and cannot expire, because its caller would not learn of that.
  *
  * Calls of built-in services never wait: they carry replication, and rely on the order of a link.
  */
@@ -42,8 +47,10 @@ export class HandlerQueue {
   readonly #cachedClock: TurnClock;
   readonly #scheduler: ClientScheduler;
   /** The held calls of each link. Later calls of the link join them, because they may be part of the same backlog. */
-  readonly #held = new Map<SocketReads, ServedCall[]>();
+  readonly #held = new Map<SocketReads, Held[]>();
   #size = 0;
+  /** Number of the waiting calls that are in the scheduler. */
+  #scheduledCount = 0;
 
   constructor({ clock, cachedClock }: ServingContext) {
     this.#clock = clock;
@@ -69,6 +76,13 @@ export class HandlerQueue {
     else this.#schedule(call);
   }
 
+  /** Starts a one-way call, now or together with the held calls of its link. */
+  startOneWay(call: ServedCall, input: unknown, reads: SocketReads | undefined): void {
+    const held = this.#size > 0 && reads !== undefined ? this.#held.get(reads) : undefined;
+    if (held === undefined || isSystemService(call.service)) call.start(input);
+    else held.push(() => call.start(input));
+  }
+
   #mayHaveExpired(call: ServedCall, { previousAt }: SocketReads): boolean {
     const now = call.needsExactTime ? this.#clock.now() : this.#cachedClock.last;
     return now - previousAt >= call.timeoutMs && call.timeoutMs > 0;
@@ -77,13 +91,29 @@ export class HandlerQueue {
   #hold(call: ServedCall, reads: SocketReads): void {
     const earlier = this.#held.get(reads);
     if (earlier !== undefined) return void earlier.push(call);
-    const held = [call];
+    const held: Held[] = [call];
     this.#held.set(reads, held);
     const untilMs = this.#clock.now() + Math.min(holdMsMax, call.timeoutMs * holdFractionMax);
     this.#whenQuiet(reads, reads.previousBytes, untilMs, () => {
       this.#held.delete(reads);
-      for (const one of held) this.#schedule(one);
+      this.#release(held);
     });
+  }
+
+  /** The calls before a one-way call bypass the scheduler, which could defer them, unless the node is overloaded. */
+  #release(held: readonly Held[]): void {
+    const lastOneWay = held.findLastIndex((one) => typeof one === 'function');
+    const busyAt = this.#clock.now() + busyMsMax;
+    for (const [index, one] of held.entries()) {
+      if (typeof one === 'function') one();
+      else if (index < lastOneWay && this.#scheduledCount === 0 && this.#clock.now() < busyAt) this.#startWaiting(one);
+      else this.#schedule(one);
+    }
+  }
+
+  #startWaiting(call: ServedCall): void {
+    this.#size -= 1;
+    call.startQueued();
   }
 
   /** Calls `release` once a link has read all of the backlog that began at `startBytes`, or soon after `untilMs`. */
@@ -105,11 +135,12 @@ export class HandlerQueue {
       isDone: false,
       step: (): number => {
         work.isDone = true;
-        this.#size -= 1;
-        call.startQueued();
+        this.#scheduledCount -= 1;
+        this.#startWaiting(call);
         return callCost;
       },
     };
+    this.#scheduledCount += 1;
     this.#scheduler.run(`${call.service}.${call.method}`, work);
   }
 }

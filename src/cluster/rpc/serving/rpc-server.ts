@@ -17,7 +17,7 @@ import {
 import { callerHeader, isSystemService, userHeader, viaHeader } from '../../access/system-names.js';
 import type { MethodKind } from '../api.js';
 import type { CallHead, Route, RoutedHead } from '../call-metadata.js';
-import { readCompositeMetadata, type RsocketRequest } from '../composite-metadata.js';
+import { readCompositeMetadata } from '../composite-metadata.js';
 import { isDefinitionsRequest, LinkCodec, type LinkCodecs } from '../link-values.js';
 import { createRawCodec, decodeData } from '../raw-codec.js';
 import type { Registration, ServedMethod } from './registration.js';
@@ -29,7 +29,7 @@ import { HandlerQueue } from './handler-queue.js';
 import type { AccountCall, LinkAccounts } from './link-accounts.js';
 import { LongInputs } from './long-inputs.js';
 import { type FoundRoute, RouteCache } from './route-cache.js';
-import { acceptScalecubeCall, type ScalecubeCallServer } from './scalecube-call.js';
+import { acceptScalecubeCall, type AdaptingRequest } from './scalecube-call.js';
 import type { ResponsePort } from './response-port.js';
 import { ServedCall, type ServingContext } from './served-call.js';
 import { StreamPort } from './stream-port.js';
@@ -183,17 +183,14 @@ export class RpcServer {
   }
 
   #acceptForeign(incoming: IncomingStream): StreamSink {
-    if (incoming.stream.link.peer.isScalecube === true) return acceptScalecubeCall(incoming, this.#forScalecube);
+    if (incoming.stream.link.peer.isScalecube === true) {
+      return acceptScalecubeCall(incoming, (translated, request) => this.#acceptForeignRequest(translated, request));
+    }
     const request = readCompositeMetadata(incoming.payload.metadata());
     return request === undefined ? refuseMalformed(incoming.stream) : this.#acceptForeignRequest(incoming, request);
   }
 
-  readonly #forScalecube: ScalecubeCallServer = {
-    findMethod: (route) => this.#findOnAnyNode(route, true),
-    accept: (incoming, request) => this.#acceptForeignRequest(incoming, request),
-  };
-
-  #acceptForeignRequest(incoming: IncomingStream, metadata: RsocketRequest): StreamSink {
+  #acceptForeignRequest(incoming: IncomingStream, metadata: AdaptingRequest): StreamSink {
     const { stream, interaction } = incoming;
     const request = this.#toForeignCall(stream.link, metadata);
     const { account } = stream.link.peer;
@@ -294,8 +291,7 @@ export class RpcServer {
     const port = new StreamPort(stream, codec, this.#deps.origin);
     const call = new ServedCall(this.#deps.shared, method, request, port);
     port.call = call;
-    // A one-way call never waits, because its caller would not learn if it were refused later.
-    if (method.kind === 'one-way') call.start(input);
+    if (method.kind === 'one-way') this.#handlerQueue.startOneWay(call, input, stream.link.reads);
     else this.#handlerQueue.start(call, input, stream.link.reads);
     return port;
   }
@@ -328,13 +324,13 @@ export class RpcServer {
     if (this.#lastLink === link) this.#lastLink = undefined;
   }
 
-  #toForeignCall(link: Link, request: RsocketRequest): ForeignCall {
-    const { route, headers } = request;
+  #toForeignCall(link: Link, request: AdaptingRequest): ForeignCall {
+    const { route, headers, adaptTo } = request;
     const dataType = request.dataType ?? link.peer.dataType;
     // `application/octet-stream` in the request itself selects raw bytes. In the connection's SETUP frame it is only
     // the default that libraries send.
     const codec = request.dataType === this.#rawCodec.name ? this.#rawCodec : this.#findForeignCodec(dataType);
-    return { route, codec, dataType, remainingMs: 0, depth: 1, headers };
+    return { route, codec, dataType, remainingMs: 0, depth: 1, headers, adaptTo };
   }
 
   #findForeignCodec(dataType: string | undefined): Codec | undefined {
@@ -374,7 +370,8 @@ export class RpcServer {
   #findForForeignClient(request: ForeignCall, kind: MethodKind, mayCallAll = false): ServedMethod | ClusterError {
     const { route } = request;
     const refusal = this.#findRefusal(route, kind, request, false);
-    return refusal ?? checkKind(this.#findOnAnyNode(route, this.#deps.forwardsClients ?? mayCallAll), kind);
+    const found = refusal ?? this.#findOnAnyNode(route, this.#deps.forwardsClients ?? mayCallAll);
+    return found instanceof ClusterError ? found : checkKind(found, request.adaptTo?.(found) ?? kind);
   }
 
   #findOnAnyNode(route: Route, mayForward: boolean): ServedMethod | ClusterError {
@@ -425,7 +422,7 @@ export class RpcServer {
 }
 
 /** The metadata of a call from a foreign client. Its `remainingMs` is 0, which means no deadline. */
-interface ForeignCall extends RoutedHead {
+interface ForeignCall extends RoutedHead, Pick<AdaptingRequest, 'adaptTo'> {
   /** `undefined` when the client named a media type that is not known here. */
   readonly codec: Codec | undefined;
   readonly dataType: string | undefined;

@@ -10,7 +10,7 @@
  */
 import { sameBytes } from '../../../base/bytes.js';
 import { plainErrorBody } from '../../../base/error-body.js';
-import { ClusterError, errorText } from '../../../base/errors.js';
+import { errorText } from '../../../base/errors.js';
 import { errorToStatus } from '../../../base/http-status.js';
 import { headersBytesMax, headersMax } from '../../../base/limits.js';
 import type { PayloadView } from '../../../base/payload-view.js';
@@ -25,19 +25,20 @@ import {
 } from '../../link/api.js';
 import { ignoringSink } from '../../link/machine/ignoring-sink.js';
 import { compositeMime } from '../../link/stream-kinds.js';
-import type { Route } from '../call-metadata.js';
+import type { MethodKind } from '../api.js';
 import { binaryHeaders, jsonHeaders, type ScalecubeHeaders } from '../calling/scalecube-headers.js';
 import { findRoute, isHeader, type RsocketRequest } from '../composite-metadata.js';
 import { readError } from '../remote-error.js';
 import type { ServedMethod } from './registration.js';
 
-/** The parts of `RpcServer` that serve a translated call. */
-export interface ScalecubeCallServer {
-  /** Finds a method on any node, without checking permissions. */
-  findMethod(route: Route): Pick<ServedMethod, 'kind' | 'raw'> | ClusterError;
-  /** Checks and starts the call like that of any other RSocket client. */
-  accept(incoming: IncomingStream, request: RsocketRequest): StreamSink;
+/** A request whose kind depends on its method. */
+export interface AdaptingRequest extends RsocketRequest {
+  /** Called with the method, after the permission check. Returns the kind of the call if its interaction does not decide. */
+  readonly adaptTo?: ((method: ServedMethod) => MethodKind | undefined) | undefined;
 }
+
+/** Checks and starts a translated call like that of any other RSocket client. */
+type Accept = (incoming: IncomingStream, request: AdaptingRequest) => StreamSink;
 
 const jsonType = 'application/json';
 const jsonNull = textToBytes('null');
@@ -47,8 +48,8 @@ const openingBrace = 0x7b;
 const protocolHeaders: ReadonlySet<string> = new Set(['q', 'dataFormat', 'type', 'dataType', 'propagateDataType']);
 
 /** Accepts a stream that a ScaleCube client has opened. */
-export function acceptScalecubeCall(incoming: IncomingStream, server: ScalecubeCallServer): StreamSink {
-  const { payload, credit, metadataForm } = incoming;
+export function acceptScalecubeCall(incoming: IncomingStream, accept: Accept): StreamSink {
+  const { payload, credit, metadataForm, interaction } = incoming;
   const metadata = payload.metadata();
   // The client's configuration decides the encoding, and SETUP does not name it. Binary headers begin with their count.
   const format = metadata[0] === openingBrace ? jsonHeaders : binaryHeaders;
@@ -61,21 +62,22 @@ export function acceptScalecubeCall(incoming: IncomingStream, server: ScalecubeC
     return ignoringSink;
   }
   const request = toRequest(qualifier, dataFormat, headers);
-  const found = typeof request === 'string' ? undefined : server.findMethod(request.route);
-  // `accept` reports a missing method, after it has checked the permission.
-  const method = found instanceof ClusterError ? undefined : found;
-  const isResponse = incoming.interaction === 'response';
-  const hasNoNull = isResponse && method?.raw !== true;
-  const stream = new ScalecubeStream(incoming.stream, { format, qualifier, dataFormat, hasNoNull });
+  const form = { format, qualifier, dataFormat, hasNoNull: false };
+  const stream = new ScalecubeStream(incoming.stream, form);
   if (typeof request === 'string') {
     stream.fail(streamErrorCodes.invalid, plainErrorBody('invalid-value', request));
     return stream.toSink(ignoringSink);
   }
-  const isOneWay = isResponse && method?.kind === 'one-way';
-  const interaction = isOneWay ? 'fire-and-forget' : incoming.interaction;
-  const sink = server.accept({ interaction, stream, metadataForm, payload, credit }, request);
+  let adaptedKind: MethodKind | undefined;
+  const adaptTo = ({ kind, raw }: ServedMethod): MethodKind | undefined => {
+    if (interaction !== 'response') return undefined;
+    form.hasNoNull = !raw;
+    if (kind === 'one-way') adaptedKind = kind;
+    return adaptedKind;
+  };
+  const sink = accept({ interaction, stream, metadataForm, payload, credit }, { ...request, adaptTo });
   // The response to a one-way call says that it was accepted. It does not wait for the handler.
-  if (isOneWay) stream.complete();
+  if (adaptedKind === 'one-way') stream.complete();
   return stream.toSink(sink);
 }
 

@@ -72,6 +72,38 @@ describe('calls behind a handler that blocks the event loop', () => {
     assert.deepEqual(ran, []);
   });
 
+  it('do not run if other traffic fills the first read of their backlog', async () => {
+    const { cluster, ran, client } = await start();
+    const blocking = client.block();
+    await cluster.pass(100);
+    const patient = Array.from({ length: 50 }, () => client.charge('patient'.padEnd(7000)));
+    await cluster.pass(100);
+    await cluster.settle(Promise.all([blocking, ...patient, client.charge('call', short).catch(codeOf)]));
+    await cluster.pass(500);
+    assert.deepEqual(new Set(ran), new Set(['patient']));
+  });
+
+  it('are not overtaken by a later one-way call while they are held', async () => {
+    const { cluster, ran, client } = await start();
+    const options = { timeoutMs: 20 };
+    await cluster.settle(client.charge('first'));
+    await cluster.pass(100);
+    await cluster.settle(Promise.all([client.charge('held', options), client.note('one-way', options)]));
+    await cluster.pass(100);
+    assert.deepEqual(ran, ['first', 'held', 'one-way']);
+  });
+
+  it('do not take a later one-way call with them when their link ends', async () => {
+    const { cluster, ran, client } = await start();
+    void client.block().catch(codeOf);
+    await cluster.pass(100);
+    await cluster.settle(Promise.all([client.charge('call', short).catch(codeOf), client.note('one-way', short)]));
+    await cluster.pass(100);
+    cluster.kill('caller', 'reset');
+    await cluster.pass(2000);
+    assert.deepEqual(ran, ['one-way']);
+  });
+
   it('do not run if they are local either', async () => {
     const { cluster, ran, client } = await start('server');
     const calls = [client.block(), client.charge('call', short).catch(codeOf), client.charge('patient')];
