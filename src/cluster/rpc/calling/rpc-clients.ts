@@ -98,11 +98,22 @@ export class RpcClients implements PoolContext {
    * that they belong to the same run of the node as the instance.
    */
   refresh(target: Target): void {
-    const { node, epoch } = target.instance;
+    target.link = this.#findLink(target.instance);
+    target.isSuspect = this.#isSuspect(target.instance);
+  }
+
+  isReachable(instance: ServiceInstance): boolean {
+    return instance.node === this.selfName || (this.#findLink(instance)?.up === true && !this.#isSuspect(instance));
+  }
+
+  #findLink({ node, epoch }: ServiceInstance): Target['link'] {
     const link = this.#deps.links.findLink(node);
+    return link?.peer.epoch === epoch ? link : undefined;
+  }
+
+  #isSuspect({ node, epoch }: ServiceInstance): boolean {
     const member = this.#deps.membership.findMember(node);
-    target.link = link?.peer.epoch === epoch ? link : undefined;
-    target.isSuspect = member?.epoch === epoch && member.status === 'suspect';
+    return member?.epoch === epoch && member.status === 'suspect';
   }
 
   findServerEnd(): ServerEnd | undefined {
@@ -116,6 +127,7 @@ export class RpcClients implements PoolContext {
   /** Signals a change in the cluster. Pools refresh at their next call. */
   update(): void {
     this.revision += 1;
+    this.versionFallbacks.update(this);
     this.changed.tell(undefined);
   }
 
@@ -208,7 +220,6 @@ export class RpcClients implements PoolContext {
     } else if (this.#options.waitsForInstance && !isSystemService(name)) {
       this.#removedContracts.set(name, instance.service);
     }
-    this.versionFallbacks.update(name, () => this.instances(name), kind === 'added' ? instance : undefined);
     this.update();
   }
 

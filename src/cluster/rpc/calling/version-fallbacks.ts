@@ -11,9 +11,14 @@ export interface VersionFallback {
   readonly served: string;
 }
 
+interface InstanceView {
+  instances(service: string): readonly ServiceInstance[];
+  isReachable(instance: ServiceInstance): boolean;
+}
+
 /**
  * The current version fallbacks of a node, for its log and its health check. One lasts from its first call until a
- * suitable instance appears or the last instance of the served version has gone.
+ * suitable instance is reachable or the last instance of the served version has gone.
  */
 export class VersionFallbacks {
   readonly #logger: Logger;
@@ -37,12 +42,14 @@ export class VersionFallbacks {
     this.#logger.warn(text, { ...fallback, node: instance.node });
   }
 
-  /** Ends the fallbacks that a change of one service's instances has resolved. `added` is the new instance, if any. */
-  update(service: string, listInstances: () => readonly ServiceInstance[], added: ServiceInstance | undefined): void {
-    for (const [key, fallback] of this.#current) {
-      if (fallback.service !== service) continue;
-      const isSatisfied = added !== undefined && satisfiesVersion(added.service.version, fallback.expected);
-      const isServed = listInstances().some((instance) => instance.service.version === fallback.served);
+  /** Ends the fallbacks that a change of instances, links or members has resolved. */
+  update(cluster: InstanceView): void {
+    for (const [key, { service, expected, served }] of this.#current) {
+      const instances = cluster.instances(service);
+      const isSatisfied = instances.some(
+        (one) => satisfiesVersion(one.service.version, expected) && cluster.isReachable(one),
+      );
+      const isServed = instances.some((one) => one.service.version === served);
       if (isSatisfied || !isServed) this.#current.delete(key);
     }
   }

@@ -89,6 +89,25 @@ describe('the versions of a contract', () => {
       assert.deepEqual([await versionsFor('1.1.0'), warnings.length], [['1.0.0'], 2]);
     });
 
+    it('raise no notice for a call that names an old node while a new one is reachable', async () => {
+      await start();
+      await addServer('old', '1.0.0');
+      await addServer('new', '1.1.0');
+      assert.equal(await settle(caller.client(shop('1.1.0')).get(undefined, { node: 'old' })), '1.0.0');
+      assert.deepEqual([warnings, caller.listVersionFallbacks()], [[], []]);
+    });
+
+    it('end the notice when the link to a new server is back', async () => {
+      await start();
+      await addServer('old', '1.0.0');
+      await addServer('new', '1.1.0');
+      cluster.hub.drop('caller', 'new');
+      assert.equal(await settle(caller.client(shop('1.1.0')).get()), '1.0.0');
+      assert.equal(caller.listVersionFallbacks().length, 1);
+      await simulator.runAsync(2000);
+      assert.deepEqual(caller.listVersionFallbacks(), []);
+    });
+
     it('refuse that with `strictVersions`, but not for a call by name', async () => {
       await start({ strictVersions: true });
       await addServer('old', '1.0.0');
