@@ -7,6 +7,8 @@ import type { Clock, MonotonicMs } from '../../base/clock.js';
 import { BoundedMap } from '../../base/collections/bounded-map.js';
 import { ClusterError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
+import { busRootOf, findBusTenant } from '../../base/tenant-names.js';
+import { topicToSegments } from '../../base/topic.js';
 import { satisfiesVersion } from '../rpc/machine/versions.js';
 import type { BusEvent } from './api.js';
 import {
@@ -31,9 +33,19 @@ export function findReceiverVersion(options: object): ReceiverVersion | undefine
   return Reflect.get(options, receiverKey);
 }
 
-/** Returns the version with which an event was published. */
-export function findEventVersion(headers: Readonly<Record<string, string>> | undefined): string | undefined {
-  return headers?.[versionHeader]?.split(' ', 1)[0];
+/** Returns the version with which an event was published, unless the header was copied from an event of another pattern. */
+export function findEventVersion(topic: string, headers: BusEvent['headers'] | undefined): string | undefined {
+  const header = headers?.[versionHeader];
+  if (header === undefined) return undefined;
+  const end = header.indexOf(' ');
+  const pattern = header
+    .slice(end + 1)
+    .split('/')
+    .filter((part) => part !== '');
+  const segments = topicToSegments(topic.slice(busRootOf(findBusTenant(topic)).length));
+  const isOwn =
+    pattern.length === segments.length && pattern.every((part, at) => part === '*' || part === segments[at]);
+  return isOwn ? header.slice(0, end) : undefined;
 }
 
 /** Whether a receiver of version `subscribed` knows all fields of version `published`. One without a version may not. */
@@ -58,7 +70,7 @@ export class VersionMismatches {
 
   /** Records an event that the receiver may not fully understand. Throws `incompatible` if the receiver refuses it. */
   check({ pattern, version, isStrict }: ReceiverVersion, { headers }: BusEvent): void {
-    const published = findEventVersion(headers);
+    const published = headers[versionHeader]?.split(' ', 1)[0];
     if (published === undefined || canRead(version, published)) return;
     // Rules and handlers may copy the headers of an event to another one, to which the version does not apply.
     if (headers[versionHeader] !== `${published} ${pattern}`) return;

@@ -70,7 +70,7 @@ export class GroupElection {
     if (tenant !== undefined) {
       tenantTurnsOf(this.#deps.clock).count(tenant, recipients.groups.length + remoteGroups.length);
     }
-    const criteria = { key: options.key ?? topic, version: findEventVersion(options.headers), excludedNodes };
+    const criteria = { key: options.key ?? topic, version: findEventVersion(topic, options.headers), excludedNodes };
     const choices = new Choices();
     for (const name of groupNames(recipients.groups, remoteGroups)) {
       if (options.exceptGroups?.includes(name) === true) continue;

@@ -95,6 +95,16 @@ describe('the version of a typed event', () => {
     assert.deepEqual([await publish(newer), warnings], [['billed'], []]);
   });
 
+  it('does not steer the groups of another event that has copied the headers', async () => {
+    const bus = cluster.bus('a');
+    newer.subscribe(bus, ({ headers }) => bus.publish('/billed', 1, { headers }));
+    const group = { name: 'mail', strategy: 'random' } as const;
+    for (const [node, version] of Object.entries({ b: '1.0.0', c: '1.1.0' })) {
+      defineEvent('/billed', { version }).subscribe(cluster.bus(node), () => void got.push(node), { group });
+    }
+    assert.deepEqual(await publish(newer), ['b', 'c']);
+  });
+
   it('must be a semantic version', () => {
     assert.throws(() => defineEvent(topic, { version: '1.0' }), { code: 'invalid-options' });
   });
