@@ -47,7 +47,7 @@ export function writeErrorBody(
     node: error.node ?? origin.node,
     ...marks,
   };
-  const details = toJson(error.details);
+  const details = toSendableDetails(error.details);
   if (details !== undefined) body['details'] = details;
   // Read the stack only if it is sent. The engine formats it on first access, which takes longer than a call.
   const stack = origin.exposeStacks ? toTruncatedString(readField(error, 'stack')) : '';
@@ -111,7 +111,7 @@ export function toReceivedError(error: ClusterError, origin: ErrorOrigin): Clust
 }
 
 /** Returns a plain copy of the details if JSON can carry them and they are small, and otherwise `undefined`. */
-function toJson(details: unknown): unknown {
+export function toSendableDetails(details: unknown): unknown {
   if (details === undefined) return undefined;
   try {
     const text = stringify(details);

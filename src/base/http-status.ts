@@ -1,5 +1,6 @@
 import { isServerError } from './error-marks.js';
 import { ClusterError, type ErrorCode } from './errors.js';
+import { isTransient } from './failures.js';
 
 /** The HTTP status of each error code. Codes that are not listed are server errors (500). */
 const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
@@ -29,5 +30,6 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
 export function errorToStatus(error: unknown): number {
   const status = statuses[ClusterError.from(error, 'internal').code] ?? 500;
   // A handler's wrong output or failed call keeps its code, but must not tell the client that its request was wrong.
-  return isServerError(error) ? Math.max(500, status) : status;
+  if (status >= 500 || !isServerError(error)) return status;
+  return isTransient(error) ? 503 : 500;
 }

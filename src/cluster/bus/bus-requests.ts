@@ -8,6 +8,7 @@ import type { NodeId } from '../../base/ids.js';
 import type { Unlisten } from '../../base/listeners.js';
 import type { Random } from '../../base/random.js';
 import { runOutside } from '../../io/nodejs/async-context.js';
+import { noteFailedRequest } from '../rpc/server-errors.js';
 import { chooseCandidate, type Candidate } from './machine/group.js';
 import { TopicTrie } from './machine/topic-trie.js';
 import type { BusEvent, CurrentGroupStrategy, RequestManyOptions } from './api.js';
@@ -111,16 +112,19 @@ export class BusRequests {
   }
 
   async request(topic: string, value: unknown, options: BusRequestOptions): Promise<BusEvent> {
-    checkRequestOptions(options);
-    const openRequest = this.#start(topic, value, { ...options, answersMax: 1 });
+    let openRequest: OpenRequest | undefined;
     try {
+      checkRequestOptions(options);
+      openRequest = this.#start(topic, value, { ...options, answersMax: 1 });
       const response = await openRequest.next();
       if (response !== undefined) return response;
       throw (
         openRequest.lastError ?? new ClusterError('no-responders', `the responders of ${topic} ended without a reply`)
       );
+    } catch (error) {
+      throw noteFailedRequest(error);
     } finally {
-      this.#end(openRequest);
+      if (openRequest !== undefined) this.#end(openRequest);
     }
   }
 
@@ -134,18 +138,21 @@ export class BusRequests {
     options: BusRequestManyOptions,
     closed: CancelToken,
   ): AsyncGenerator<BusEvent, void> {
-    checkRequestManyOptions(options);
-    const openRequest = this.#start(topic, value, options);
-    closed.listen(() => openRequest.stop());
+    let openRequest: OpenRequest | undefined;
     let hasResponse = false;
     try {
+      checkRequestManyOptions(options);
+      openRequest = this.#start(topic, value, options);
+      closed.listen(() => openRequest?.stop());
       for (let response = await openRequest.next(); response !== undefined; response = await openRequest.next()) {
         hasResponse = true;
         yield response;
       }
       if (!hasResponse && !closed.cancelled && openRequest.lastError !== undefined) throw openRequest.lastError;
+    } catch (error) {
+      throw noteFailedRequest(error);
     } finally {
-      this.#end(openRequest);
+      if (openRequest !== undefined) this.#end(openRequest);
     }
   }
 

@@ -20,6 +20,7 @@ import type {
 import {
   conversionKey,
   type EventConversion,
+  invalidEventKey,
   receiverKey,
   type ReceiverVersion,
   type RefusedEvent,
@@ -215,8 +216,13 @@ function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unkn
     return bus;
   };
   const validateAndFillTopic = (names: object, value: unknown): string => {
-    decode(value);
-    return topic.replaceAll(placeholder, (_all, name: string) => toSegment(names, name));
+    try {
+      decode(value);
+      return topic.replaceAll(placeholder, (_all, name: string) => toSegment(names, name));
+    } catch (error) {
+      if (error instanceof ClusterError) Reflect.defineProperty(error, invalidEventKey, {});
+      throw error;
+    }
   };
   // Turns `where` into a pattern, and returns it with the other options and the function that validates each event.
   const toSubscription = (options: Where<string> = {}): [pattern: string, rest: object, convert: EventConversion] => {

@@ -30,6 +30,12 @@ export interface RefusedEvent {
   readonly message: string;
 }
 
+/**
+ * The property that marks the error of a typed event that could not be published, so that a handler which lets it escape
+ * does not blame its client. It is global for the same reason as `conversionKey`.
+ */
+export const invalidEventKey: unique symbol = Symbol.for('scalebus.invalidEvent');
+
 /** The header of a typed event that has a version. Its value is the version, a space, and the `pattern` of the event. */
 export const versionHeader = 'scalebus-version';
 

@@ -6,20 +6,22 @@
  */
 import type { Clock } from '../../base/clock.js';
 import { addMarks, type ErrorMarks, isServerError, marksOf } from '../../base/error-marks.js';
-import { ClusterError, type ErrorCode, readField } from '../../base/errors.js';
+import { ClusterError, type ErrorCode, isError, readField } from '../../base/errors.js';
 import { isTransient } from '../../base/failures.js';
 import type { Logger } from '../../base/logger.js';
 import { KeyLimit } from '../../base/time/rate-limit.js';
 import { isSystemService } from '../access/system-names.js';
+import { invalidEventKey } from '../bus/event-conversion.js';
 import type { ServedMethod } from './serving/registration.js';
 
-type Cause = 'wrong-output' | 'failed-call';
+type Cause = 'wrong-output' | 'failed-call' | 'invalid-event';
 
-const causes = new WeakMap<ClusterError, Cause>();
+const causes = new WeakMap<Error, Cause>();
 
 const logMessages: Readonly<Record<Cause, string>> = {
   'wrong-output': 'a handler returned a value that does not fit its contract, or cannot be sent',
   'failed-call': 'a handler failed because a call that it made has failed',
+  'invalid-event': 'a handler tried to publish an event that does not fit its definition',
 };
 
 /** The codes with which a node rejects a call that is wrong, before any handler runs. */
@@ -40,11 +42,25 @@ export function noteWrongOutput(thrown: unknown): unknown {
 /**
  * Records the error with which a call to `service` ends, in case a handler made the call and lets the error escape.
  * Returns the error. Built-in services are skipped: their errors are results of the library's own functions.
+ * `hasRunOut` says that the call has used up its retries.
  */
-export function noteFailedCall(service: string, error: ClusterError, wasRetried = false): ClusterError {
+export function noteFailedCall(service: string, error: ClusterError, hasRunOut = false): ClusterError {
   if (isSystemService(service)) return error;
-  if (error.code !== 'cancelled' && !isResponse(error)) causes.set(error, 'failed-call');
-  return wasRetried && isTransient(error) ? addMarks(error, { retried: true }) : error;
+  noteFailedRequest(error);
+  return hasRunOut && isTransient(error) ? addMarks(error, { retried: true }) : error;
+}
+
+/** Like `noteFailedCall`, for a request on the bus. */
+export function noteFailedRequest(thrown: unknown): unknown {
+  if (thrown instanceof ClusterError && thrown.code !== 'cancelled' && !isResponse(thrown)) {
+    causes.set(thrown, 'failed-call');
+  }
+  return thrown;
+}
+
+function findCause(thrown: unknown): Cause | undefined {
+  if (!isError(thrown)) return undefined;
+  return invalidEventKey in thrown ? 'invalid-event' : causes.get(thrown);
 }
 
 /** True if the handler that was called has thrown the error. It keeps its meaning when it is passed on. */
@@ -57,7 +73,7 @@ function isResponse(error: ClusterError): boolean {
 
 /** The marks that an error gets when a handler of the program fails with it. */
 export function findMarksAtServer(error: ClusterError): ErrorMarks {
-  return causes.has(error) ? { ...marksOf(error), blame: 'server' } : marksOf(error);
+  return findCause(error) !== undefined ? { ...marksOf(error), blame: 'server' } : marksOf(error);
 }
 
 /** Marks and logs the server errors of one node. */
@@ -72,9 +88,9 @@ export class ServerErrorLog {
     this.#logger = logger;
   }
 
-  /** Called with each error that a handler's call ends with, before it is sent. */
-  report({ service, name: method, isForwarder }: ServedMethod, error: ClusterError): void {
-    const cause = causes.get(error);
+  /** Called with each error that a handler's call ends with, before it is sent. `error` is made from `thrown`. */
+  report({ service, name: method, isForwarder }: ServedMethod, error: ClusterError, thrown: unknown): void {
+    const cause = findCause(thrown);
     if (cause === undefined || isServerError(error) || isSystemService(service)) return;
     // A forwarded call is the client's own, so its failure means the same as without the forwarding.
     if (cause === 'failed-call' && isForwarder === true) return;

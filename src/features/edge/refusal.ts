@@ -1,3 +1,4 @@
+import { toSendableDetails } from '../../base/error-body.js';
 import { addMarks, type ErrorMarks, marksOf, readMarks } from '../../base/error-marks.js';
 import { ClusterError, isErrorCode, withoutCode } from '../../base/errors.js';
 
@@ -8,16 +9,28 @@ export interface Refusal extends ErrorMarks {
   readonly id: number;
   readonly code: string;
   readonly text: string;
+  /** Earlier releases neither send nor read the details. */
+  readonly details?: unknown;
 }
 
 /** Converts an error to the message that reports it to the other side. */
 export function errorToRefusal(id: number, error: unknown): Refusal {
   const known = ClusterError.from(error, 'internal');
-  return { kind: 'refusal', id, code: known.code, text: known.message, ...marksOf(known) };
+  const details = toSendableDetails(known.details);
+  return {
+    kind: 'refusal',
+    id,
+    code: known.code,
+    text: known.message,
+    ...(details !== undefined && { details }),
+    ...marksOf(known),
+  };
 }
 
 /** Converts a refusal from the other side to an error for the caller. */
 export function refusalToError(refusal: Refusal): ClusterError {
   const { code, text } = refusal;
-  return addMarks(new ClusterError(isErrorCode(code) ? code : 'remote', withoutCode(text)), readMarks(refusal));
+  const details = toSendableDetails(refusal.details);
+  const error = new ClusterError(isErrorCode(code) ? code : 'remote', withoutCode(text), { details });
+  return addMarks(error, readMarks(refusal));
 }

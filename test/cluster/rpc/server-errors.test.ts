@@ -9,6 +9,7 @@ import {
   ClusterError,
   type ClusterNode,
   defineError,
+  defineEvent,
   defineService,
   notExecuted,
   stream,
@@ -16,6 +17,7 @@ import {
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 const soldOut = defineError('sold-out', { status: 400 });
+const placed = defineEvent('/placed', z.number());
 const missing = defineService('missing', { version: '1.0.0', methods: { get: call() } });
 const stock = defineService('stock', {
   version: '1.0.0',
@@ -34,6 +36,7 @@ const stockErrors: Record<string, () => Error> = {
   'not-found': () => new ClusterError('not-found', 'no such item'),
   untouched: () => notExecuted(new ClusterError('conflict', 'nothing has changed')),
   unavailable: () => new ClusterError('unavailable', 'the database restarts'),
+  overloaded: () => new ClusterError('overloaded', 'the database is busy'),
   bug: () => new TypeError('oops'),
 };
 
@@ -42,7 +45,8 @@ const outcomes = {
   'wrong-output': ['invalid-value', 500, 1],
   'wrong-call': ['invalid-value', 500, 1],
   'wrong-option': ['invalid-options', 500, 1],
-  'no-service': ['no-responders', 500, 1],
+  'no-service': ['no-responders', 503, 1],
+  overloaded: ['overloaded', 503, 1],
   'no-method': ['not-found', 500, 1],
   unavailable: ['unavailable', 503, 1],
   bug: ['remote', 502, 1],
@@ -50,6 +54,12 @@ const outcomes = {
   'not-found': ['not-found', 404, 0],
   untouched: ['conflict', 409, 0],
   own: ['invalid-value', 400, 0],
+};
+
+const busOutcomes = {
+  'no-responder': ['no-responders', 503, 1],
+  'wrong-event': ['invalid-value', 500, 1],
+  responder: ['conflict', 409, 0],
 };
 
 describe('the errors of a server', () => {
@@ -66,6 +76,9 @@ describe('the errors of a server', () => {
     if (input === 'wrong-call') await client.take(7 as never);
     if (input === 'wrong-option') await client.take('', { timeoutMs: -1 });
     if (input === 'no-service') await server.rpc.client(missing).get();
+    if (input === 'no-responder') await server.bus.request('/nobody', 1);
+    if (input === 'responder') await server.bus.request('/conflict', 1);
+    if (input === 'wrong-event') placed.publish(server.bus, {}, 'one' as never);
     if (input === 'no-method') await server.rpc.invoke('stock', 'misspelled', undefined);
     await (input === 'once' ? client.once() : client.take(input));
     return 3;
@@ -75,7 +88,9 @@ describe('the errors of a server', () => {
     const error = await cluster.settle(failing.catch((thrown: unknown) => thrown));
     assert.ok(error instanceof ClusterError, String(error));
     const { status } = errorToResponse(error);
-    assert.equal(errorToResponse(refusalToError(errorToRefusal(1, error))).status, status, 'behind an edge');
+    const behindEdge = refusalToError(errorToRefusal(1, error));
+    assert.equal(errorToResponse(behindEdge).status, status, 'behind an edge');
+    assert.deepEqual(behindEdge.details, error.details);
     return [error.code, status, logged.splice(0).length];
   }
 
@@ -90,6 +105,9 @@ describe('the errors of a server', () => {
       throw stockErrors[input]?.() ?? new Error(`no error for ${input}`);
     };
     caller.rpc.register(stock, { take, once: () => take('unavailable') });
+    caller.bus.respond('/conflict', () => {
+      throw new ClusterError('conflict', 'the order exists');
+    });
     server.rpc.register(orders, {
       get: order,
       async *list(input) {
@@ -128,6 +146,43 @@ describe('the errors of a server', () => {
       assert.equal(stockRuns, 4);
       await outcomeOf(make('once'));
       assert.equal(stockRuns, 8, 'a nested call that is not idempotent is left to the nearest caller that is');
+    });
+  }
+
+  for (const [input, expected] of Object.entries(busOutcomes)) {
+    it(`include the failures of a handler on the bus: ${input}`, async () => {
+      await start();
+      assert.deepEqual(await outcomeOf(caller.rpc.client(orders).get(input)), expected);
+    });
+  }
+
+  for (const kind of ['call', 'stream'] as const) {
+    it(`are still retried by an outer caller after a ${kind} that had only its free second attempt`, async () => {
+      await start();
+      const inner = defineService('inner', { version: '1.0.0', methods: { call: call(), stream: stream() } });
+      const outer = defineService('outer', { version: '1.0.0', methods: { get: call({ idempotent: true }) } });
+      let [choices, runs] = [0, 0];
+      const run = (): number[] => {
+        runs += 1;
+        if (runs === 1) throw new ClusterError('unavailable', 'the database restarts');
+        return [runs];
+      };
+      const leaving = caller.rpc.register(inner, { call: () => void run(), stream: run }, { id: 'leaving' });
+      caller.rpc.register(inner, { call: () => void run(), stream: run }, { id: 'staying' });
+      const client = server.rpc.client(inner, {
+        select: (targets) => {
+          choices += 1;
+          if (choices > 1) return targets.find(({ instanceId }) => instanceId === 'staying');
+          leaving.stop();
+          return targets.find(({ instanceId }) => instanceId === 'leaving');
+        },
+      });
+      server.rpc.register(outer, {
+        get: async () => void (await (kind === 'call' ? client.call() : lastValueFrom(client.stream().toObservable()))),
+      });
+      await cluster.pass(500);
+      await cluster.settle(caller.rpc.client(outer).get());
+      assert.deepEqual([choices, runs], [3, 2]);
     });
   }
 

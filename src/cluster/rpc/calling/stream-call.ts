@@ -361,7 +361,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#end(false);
       // A local rejection is usually created inside the caller's own call, so its stack already shows the caller.
-      this.#reportFailure(error, !notExecuted || error.node !== undefined);
+      this.#reportFailure(error, !notExecuted || error.node !== undefined, retry.hasRunOut(attemptFailure));
       return;
     }
     shared.counters.retries.add();
@@ -386,10 +386,10 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     this.#reportFailure(error, mayReplaceStack);
   }
 
-  #reportFailure(error: ClusterError, needsCallerStack: boolean): void {
+  #reportFailure(error: ClusterError, needsCallerStack: boolean, hasRunOut = false): void {
     const { method } = this.#params;
     method.shared.counters.failed.add();
-    noteFailedCall(method.service, error, this.#attemptCount > 1);
+    noteFailedCall(method.service, error, hasRunOut);
     this.#receiver.failed(error, needsCallerStack ? () => rejectAtCaller(method, error) : undefined);
   }
 

@@ -14,7 +14,7 @@ import {
   type StreamRequest,
   type StreamSink,
 } from '../../link/api.js';
-import { retriedByCaller } from '../machine/retry-policy.js';
+import { type AttemptFailure, retriedByCaller } from '../machine/retry-policy.js';
 import { rejectAtCaller } from './caller-stack.js';
 import { CallQueue, type QueuedCall } from './call-queue.js';
 import type { CallPlan, ClientMethod } from './calling-context.js';
@@ -346,9 +346,9 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
    * Rejects by resolving with a rejected promise. A pending call thus holds no `reject` function, which is one object
    * less for the garbage collector to copy.
    */
-  #reject(cause: ClusterError, needsCallerStack: boolean): void {
+  #reject(cause: ClusterError, needsCallerStack: boolean, hasRunOut = false): void {
     this.#method.shared.counters.failed.add();
-    noteFailedCall(this.#method.service, cause, this.#pastAttempts !== undefined);
+    noteFailedCall(this.#method.service, cause, hasRunOut);
     this.#resolve(needsCallerStack ? rejectAtCaller(this.#method, cause) : Promise.reject(cause));
   }
 
@@ -357,20 +357,21 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
    * did not enter a handler. `peerFailed` is true if the failure counts against the target's circuit breaker.
    */
   #onAttemptFailed(error: ClusterError, notExecuted: boolean, peerFailed: boolean): void {
-    const { shared } = this.#method;
+    const { shared, retry, idempotent } = this.#method;
     const target = this.#target;
     this.#releaseTarget(peerFailed);
     this.#currentAttempt = undefined;
     const past = this.#pastAttempts;
     const attempt = (past?.count ?? 0) + 1;
-    const delayMs = this.#findRetryDelay(error, notExecuted, attempt, target === undefined);
+    const failure = { code: error.code, notExecuted, idempotent, attempt, hasNoTarget: target === undefined };
+    const delayMs = this.#findRetryDelay(error, failure);
     const retryAt = after(shared.clock.now(), delayMs ?? 0);
     if (delayMs === undefined || retryAt >= this.deadlineAt) {
       this.#cleanUp();
       // `notExecuted` applies only to the last attempt. If an earlier one may have run, report its error instead.
       const reported = notExecuted ? (past?.errorThatMayHaveRun ?? error) : error;
       // A local rejection is usually created inside the caller's own call, so its stack already shows the caller.
-      this.#reject(reported, !notExecuted || reported.node !== undefined);
+      this.#reject(reported, !notExecuted || reported.node !== undefined, retry.hasRunOut(failure));
       return;
     }
     shared.counters.retries.add();
@@ -386,15 +387,9 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     });
   }
 
-  #findRetryDelay(
-    error: ClusterError,
-    notExecuted: boolean,
-    attempt: number,
-    hasNoTarget: boolean,
-  ): number | undefined {
+  #findRetryDelay(error: ClusterError, failure: AttemptFailure): number | undefined {
     if (this.#plan.options[retriedByCaller]?.(error) === true || marksOf(error).retried === true) return undefined;
-    const { retry, idempotent } = this.#method;
-    return retry.decide({ code: error.code, notExecuted, idempotent, attempt, hasNoTarget });
+    return this.#method.retry.decide(failure);
   }
 
   /**

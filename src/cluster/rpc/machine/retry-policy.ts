@@ -95,8 +95,7 @@ export class RetryPolicy {
 
   /** Returns the delay before the next attempt, or `undefined` when there is to be none. */
   decide(failure: AttemptFailure): number | undefined {
-    if (failure.attempt >= this.#options.attemptsMax || !this.#mayPass(failure)) return undefined;
-    if (!failure.notExecuted && !failure.idempotent) return undefined;
+    if (failure.attempt >= this.#options.attemptsMax || !this.#isRetryable(failure)) return undefined;
     const isExemptFromBudget = failure.notExecuted && failure.code !== 'overloaded' && !mayHaveRun(failure.code);
     if (!isExemptFromBudget) {
       if (this.#budget < 1) return undefined;
@@ -106,6 +105,18 @@ export class RetryPolicy {
     if (failure.code === 'not-executed' && failure.attempt === 1) return 0;
     const { baseMs: backoffMs, delayMaxMs: backoffMaxMs } = this.#options;
     return retryDelayMs({ backoffMs, backoffMaxMs }, failure.attempt - 1, this.#random);
+  }
+
+  /**
+   * For the last failure of a call: true if the call was retried, and ends only because its attempts, budget or time
+   * have run out. Any other failure is left to the callers further up.
+   */
+  hasRunOut(failure: AttemptFailure): boolean {
+    return failure.attempt > 1 && this.#isRetryable(failure);
+  }
+
+  #isRetryable(failure: AttemptFailure): boolean {
+    return (failure.notExecuted || failure.idempotent) && this.#mayPass(failure);
   }
 
   #mayPass({ code, hasNoTarget }: AttemptFailure): boolean {

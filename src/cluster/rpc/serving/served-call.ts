@@ -450,7 +450,7 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
     if (this.#hasEnded) return;
     method.failed.add();
     const error = ClusterError.from(thrown, this.#isEntered ? 'remote' : 'invalid-value');
-    if (method.kind !== 'one-way') this.#shared.serverErrors.report(method, error);
+    if (method.kind !== 'one-way') this.#shared.serverErrors.report(method, error, thrown);
     this.#port.fail(error, this.#mayHaveRun(thrown, error));
     // Abort the signal if a source is still being read, so that it can stop.
     this.#end(this.stream?.hasSource === true ? error : undefined);
