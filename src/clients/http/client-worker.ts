@@ -6,6 +6,7 @@ import { retryDelayMs } from '../../base/time/backoff.js';
 import { every } from '../../base/time/every.js';
 import { sleep } from '../../base/time/waiting.js';
 import { createNodeRandom } from '../../io/nodejs/node-random.js';
+import { findRequestedRetry } from '../../features/jobs/api/job-errors.js';
 import type { SettledTask, WorkTask } from '../../features/workers/api.js';
 import type { ClientTask, WorkOptions, WorkRequest } from './client-types.js';
 import { bodyToError, type ConsoleRequests, toBody } from './console-requests.js';
@@ -202,7 +203,8 @@ export class ClientWorker {
       if ((await this.#sendResult(id, result)) === 'lost' && !abort.signal.aborted) this.#report(lostError());
     } catch (thrown) {
       stopRenewing();
-      if (!abort.signal.aborted) this.#report(thrown);
+      // A handler that chooses the time of its retry has not failed.
+      if (!abort.signal.aborted && typeof findRequestedRetry(thrown) !== 'object') this.#report(thrown);
       await this.#sendFailure(id, thrown, abort);
     }
     this.#running.delete(id);

@@ -130,7 +130,7 @@ export const operations = [
   }),
   defineOperation({
     ...view,
-    summary: 'show a run with its input and result',
+    summary: 'show a run with its input or result',
     input: fields(run),
     namedRight: ['start', 'name'],
     wire: wires.info,

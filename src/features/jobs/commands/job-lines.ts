@@ -17,8 +17,7 @@ export function jobToLine({ name, nodes, runs, error, isPaused }: JobSummary): s
 
 /** Formats a run without its input and result. */
 export function runToLine(run: JobInfo): string {
-  const { id, attempt, node, dueAtMs, endedAtMs, isCancelled, priority, lastError } = run;
-  const error = run.error ?? (run.state === 'waiting' ? lastError?.message : undefined);
+  const { id, attempt, node, dueAtMs, endedAtMs, isCancelled, priority } = run;
   const parts = [
     toListState(run),
     dueAtMs !== undefined && ` until ${timeToText(dueAtMs)}`,
@@ -26,10 +25,15 @@ export function runToLine(run: JobInfo): string {
     priority !== undefined && `, priority ${priority}`,
     attempt > 0 && `, attempt ${attempt}`,
     isCancelled !== true && node !== undefined && ` on ${node}`,
-    isCancelled !== true && error !== undefined && `: ${error}`,
-    isCancelled !== true && error !== undefined && lastError?.cause && `, caused by ${errorToLine(lastError.cause)}`,
+    isCancelled !== true && describeError(run),
   ];
   return `${pc.cyan(escapeControls(id))} ${escapeControls(parts.filter(Boolean).join(''))}`;
+}
+
+function describeError({ state, error, lastError }: JobInfo): string {
+  const message = error ?? (state === 'waiting' ? lastError?.message : undefined);
+  if (message === undefined) return '';
+  return `: ${message}${lastError?.cause === undefined ? '' : `, caused by ${errorToLine(lastError.cause)}`}`;
 }
 
 /** Formats a run with its times, input, progress and result, and the stack trace of its last error. */
