@@ -179,11 +179,18 @@ export class HandlerDrain {
    * itself. One without a deadline, such as that of an RSocket client, is awaited for the default timeout.
    */
   async #awaitCalls(calls: readonly DrainedCall[], begunAt: number, timeoutMs: number): Promise<void> {
+    let hasLogged = false;
     for (const call of calls) {
       if (!call.isLive) continue;
       const limitMs = Math.min(this.#callDrainMs, call.deadlineAt === Infinity ? timeoutMs : Infinity);
       const leftMs = begunAt + limitMs - this.#clock.now();
-      if (leftMs > 0) await waitUntil(this.#clock, leftMs, () => !call.isLive, this.#listen);
+      if (leftMs <= 0) continue;
+      if (!hasLogged) {
+        const fields = { calls: calls.filter(({ isLive }) => isLive).length, limitMs: this.#callDrainMs };
+        this.#logger.info('the stop waits for running calls until their deadlines; set drain to limit that', fields);
+      }
+      hasLogged = true;
+      await waitUntil(this.#clock, leftMs, () => !call.isLive, this.#listen);
     }
   }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { lastValueFrom } from 'rxjs';
+import { silentLogger } from '../../src/base/logger.js';
 import { sleep } from '../../src/base/time/waiting.js';
 import { call, ClusterError, type ClusterNode, defineService, type NodeOptions, stream } from '../../src/index.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
@@ -61,6 +62,19 @@ describe('calls across the restart of their server', () => {
       assert.deepEqual(await stopDuring(caller.rpc.client(work).run(workMs, { timeoutMs })), expected);
     });
   }
+
+  it('logs one line if calls outlast the default `drain`, and none otherwise', async () => {
+    const lines: string[] = [];
+    const logger = { ...silentLogger, info: (text: string) => void lines.push(text) };
+    const countLinesAfter = async (...durationsMs: number[]): Promise<number> => {
+      await stopDuring(Promise.all(durationsMs.map((ms) => caller.rpc.client(work).run(ms))));
+      return lines.filter((line) => line.includes('waits for running calls')).length;
+    };
+    await start({ logger });
+    assert.equal(await countLinesAfter(3000), 0);
+    await startServer({ logger });
+    assert.equal(await countLinesAfter(7000, 8000), 1);
+  });
 
   it('lets a streaming call use its timeout', async () => {
     await start();

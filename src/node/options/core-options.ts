@@ -103,7 +103,10 @@ export function resolveCoreOptions(given: ReadOptions, sources: OptionSources): 
   };
 }
 
-/** Half of the 10 s after which Docker kills a process by default. The other half is for the handover of data. */
+/**
+ * Half of the 10 s after which Docker kills a process by default, which leaves time for the handover of data. After the
+ * handover, calls that are still running get until `defaultCallDrainMs`, so a stop can exceed those 10 s.
+ */
 const defaultDrainMs = 5000;
 /** Half of the 120 s that the files in `deploy` give a node to stop. */
 const defaultCallDrainMs = 60_000;
