@@ -69,9 +69,10 @@ interface Connection {
  * 1. Send `open` to the slot with a tentative connection id, which cannot take over a connection on another node.
  * 2. If the slot reports such a connection, check that the client is still waiting, and send `open` again with a final
  *    id.
- * 3. Wait until this node has its links back, if it is rejoining the cluster, and until the will of the previous
- * connection is published. 4. For a resumed session, wait until the other nodes know its filters. 5. Create the
- * `SessionEntry`, call `onOpened`, and replay the buffered notices.
+ * 3. Wait until the will of the previous connection is published.
+ * 4. If this node is rejoining the cluster, wait until it has its links back.
+ * 5. For a resumed session, wait until the other nodes know its filters.
+ * 6. Create the `SessionEntry`, call `onOpened`, and replay the buffered notices.
  *
  * A connection is in `#byId` and `#bySlot` from its `open` until its `close`. A failed or abandoned attempt sends
  * `close` too, because the slot may have recorded it.
@@ -304,17 +305,21 @@ export class BrokerSessions {
       connection: { id },
     } = connection.openCommand;
     if (response.kind !== 'opened' || connection.isAbandoned) return this.#awaitFilters(connection, response, onOpened);
-    const { rejoin, wills } = this.#deps.cluster;
-    if (rejoin.pending !== undefined && this.#mayWait) {
-      return void rejoin.pending.then(() => this.#awaitWill(connection, response, onOpened));
-    }
-    const endWait = wills.wait(clientId, (isDone) => {
+    const endWait = this.#deps.cluster.wills.wait(clientId, (isDone) => {
       this.#waits.delete(id);
       // A stopping broker cannot wait, so the client must try another one.
-      this.#awaitFilters(connection, isDone || this.#mayWait ? response : done(codes.unavailable), onOpened);
+      this.#awaitRejoin(connection, isDone || this.#mayWait ? response : done(codes.unavailable), onOpened);
     });
     if (this.#mayWait && endWait !== undefined) this.#waits.set(id, endWait);
     else endWait?.();
+  }
+
+  /** Delays CONNACK during a rejoin. This follows the wait for the will, because a pause may interrupt that wait. */
+  #awaitRejoin(connection: Connection, response: SlotResponse, onOpened: OnOpened): void {
+    const { pending } = this.#deps.cluster.rejoin;
+    const proceed = (): void => this.#awaitFilters(connection, response, onOpened);
+    if (pending === undefined || !this.#mayWait || connection.isAbandoned) proceed();
+    else void pending.then(proceed);
   }
 
   /**
@@ -414,5 +419,7 @@ const takeoverPeriodMs = 300_000;
 const disconnectReasons = {
   'taken-over': { code: codes.takenOver, text: 'another connection has its client id' },
   kicked: { code: codes.administrative, text: 'an operator disconnected it' },
-  lost: { code: codes.unspecified, text: 'other nodes have reported it as offline; connect again' },
+  // The client is healthy and must reconnect, as after a stop. So it gets no DISCONNECT, after which some clients give
+  // up, and its will is marked as caused by the broker.
+  lost: { code: codes.stopping, text: 'other nodes have reported it as offline; connect again' },
 } as const;

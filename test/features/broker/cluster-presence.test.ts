@@ -63,6 +63,30 @@ describe('the retained presence of an MQTT client is that of its newest connecti
     await connect(brokers, 'b', plug.client);
     await heal(brokers);
     await plug.assertOnline();
+    // Some clients never reconnect after a DISCONNECT.
+    assert.equal(plug.client.lastDisconnect, undefined);
+  });
+
+  it('if a late message of its previous connection has overwritten nothing, without another reconnect', async () => {
+    const brokers = await startBrokers();
+    const plug = new Plug(brokers, keyOf(brokers, 'b', 'plug'), keyOf(brokers, 'c', 'state/', 'b'));
+    // The message is stored in time, and only its confirmation is late.
+    slowDown(brokers, 'c', 'a', 1500);
+    await connect(brokers, 'a', plug.client);
+    await connect(brokers, 'b', plug.client);
+    await plug.assertOnline();
+    assert.equal(plug.client.newSessionCount, 2);
+  });
+
+  it('if a paused node reads a message of its previous connection late', async () => {
+    const brokers = await startBrokers();
+    const { cluster } = brokers;
+    const plug = new Plug(brokers, keyOf(brokers, 'b', 'plug', 'c'), keyOf(brokers, 'b', 'state/', 'c'));
+    plug.onAdmitted = () => cluster.network.machine('a').loop.pause(3000);
+    await connect(brokers, 'a', plug.client);
+    await connect(brokers, 'b', plug.client);
+    await cluster.pass(3000);
+    await plug.assertOnline();
   });
 
   it('if a merge restores a will that the other side has published', async () => {
@@ -92,4 +116,49 @@ describe('the retained presence of an MQTT client is that of its newest connecti
     await connect(brokers, 'b', plug.client);
     await plug.assertOnline(watcher);
   });
+
+  it('if the links of its node return two seconds apart after a partition', async () => {
+    const brokers = await startBrokers({}, withReplication(nodes));
+    const { cluster } = brokers;
+    await cutOff(brokers, 'b');
+    await cluster.pass(15_000);
+    const topic = keyOf(brokers, 'a', 'state/');
+    const plug = new Plug(brokers, keyOf(brokers, 'a', 'plug'), topic);
+    const watcher = await connect(brokers, 'c', { clientId: keyOf(brokers, 'a', 'w'), clean: true, filters: [topic] });
+    slowDown(brokers, 'b', 'c', 400);
+    cluster.network.faults.heal();
+    await connect(brokers, 'b', plug.client);
+    await plug.assertOnline(watcher);
+  });
+});
+
+describe('the CONNACK of an MQTT client does not wait @slow', () => {
+  it('for retained messages that are not on the topic of a will', async () => {
+    const brokers = await startBrokers();
+    const client = await connect(brokers, 'a', { clientId: keyOf(brokers, 'b', 'meter', 'a'), clean: true });
+    slowDown(brokers, 'a', 'c', 800);
+    client.publish(keyOf(brokers, 'c', 'reading/', 'b'), '1', 0, { retain: true });
+    await brokers.cluster.pass(10);
+    client.connect('b');
+    await brokers.cluster.pass(200);
+    assert.equal(client.state, 'connected');
+  });
+
+  for (const how of ['stopped', 'crashed']) {
+    it(`for nodes that have ${how}, when one of them starts again`, async () => {
+      const brokers = await startBrokers();
+      const { cluster } = brokers;
+      for (const node of ['b', 'c']) {
+        if (how === 'stopped') await cluster.settle(cluster.stop(node));
+        else cluster.kill(node, 'reset');
+      }
+      await brokers.untilStable();
+      await brokers.open(['b']);
+      await cluster.until(() => cluster.node('a').members().length === 2);
+      const client = new SimMqttClient(cluster, { clientId: 'meter', clean: true });
+      client.connect('a');
+      await cluster.pass(300);
+      assert.equal(client.state, 'connected');
+    });
+  }
 });

@@ -127,6 +127,8 @@ export class BrokerCluster {
   readonly #broadcasts = new Map<number, { readonly version: number; readonly delivered: Promise<void> }>();
   readonly #ticker: Ticker;
   #tickedAt: number;
+  /** Time at which the last gap between ticks of more than `offlineMsMax` ended. */
+  #resumedAt = Number.NEGATIVE_INFINITY;
   /** Time of the first tick of the current stall, in which no client can get its session. */
   #stalledAt: number | undefined;
   /** True if the ticker is idle and waits `idleTickMs`, so that the next tick stands for several. */
@@ -205,6 +207,12 @@ export class BrokerCluster {
     return this.#stalledAt !== undefined && this.#tickedAt - this.#stalledAt >= outageMs;
   }
 
+  /** True if a packet that this node reads now may have waited in its socket for more than `offlineMsMax`. */
+  get wasJustPaused(): boolean {
+    const now = this.#deps.clock.now();
+    return now - this.#tickedAt > offlineMsMax || now - this.#resumedAt < backlogMsMax;
+  }
+
   start(): void {
     this.#checkAll();
     this.#ticker.start();
@@ -215,6 +223,7 @@ export class BrokerCluster {
   setBrokers(others: ReadonlyMap<string, string | undefined>): void {
     const added = [...others.keys()].filter((node) => !this.peers.others.has(node));
     const isSame = added.length === 0 && others.size === this.peers.others.size;
+    this.rejoin.rememberBrokers();
     this.peers.others = others;
     if (isSame) return;
     this.#ticker.wake();
@@ -337,6 +346,7 @@ export class BrokerCluster {
   #tick(): void {
     const now = this.#deps.clock.now();
     this.#stalledAt = this.#isStalled() ? (this.#stalledAt ?? now) : undefined;
+    if (now - this.#tickedAt > offlineMsMax) this.#resumedAt = now;
     if (now - this.#tickedAt > processPauseMs) this.#onPause(now);
     this.#tickedAt = now;
     this.#slots.tick(this.#wasIdle ? idleTickMs / tickMs : 1);
@@ -370,6 +380,7 @@ export class BrokerCluster {
    */
   #onPause(now: number): void {
     this.#tickedAt = now;
+    this.#resumedAt = now;
     this.#checkAll();
   }
 
@@ -386,7 +397,7 @@ export class BrokerCluster {
     }
     const responses: SlotResponse[] = [];
     if (request.kind === 'offline') {
-      const stored = endsInTime(this.#deps.clock, offlineMsMax, this.retainedWrites.whenOwnStored(this.allSlots));
+      const stored = endsInTime(this.#deps.clock, offlineMsMax, this.retainedWrites.whenPresenceStored());
       return Promise.all([this.#handlers.whenEventsArrived(), stored]).then(() => ({
         confirmed: [],
         answers: responses,
@@ -444,3 +455,5 @@ const tickMs = 100;
 const idleTickMs = 500;
 /** A gap between ticks above this counts as a pause. A shorter one never gets a node removed from the cluster. */
 const processPauseMs = 2000;
+/** Time that a node needs to read the packets that arrived during a pause. */
+const backlogMsMax = 2000;

@@ -9,8 +9,9 @@ import type { BrokerPeers } from './broker-peers.js';
  *
  * If the client reconnects to another node, the two events come from different nodes, and could overtake each other.
  * This class runs on the node that stores the client's session, which sees both connections. Before the new one is
- * admitted, it asks the old node to confirm that the `offline` event has reached the subscribers, and that its retained
- * messages are stored. It does so only if the client reconnects immediately, so a plain disconnect costs no request.
+ * admitted, it asks the old node to confirm that the `offline` event has reached the subscribers, and that the retained
+ * messages on the topics of wills are stored. It does so only if the client reconnects immediately, so a plain
+ * disconnect costs no request.
  */
 export class OfflineEvents {
   readonly #clock: Clock;

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../base/clock.js';
 import type { Unlisten } from '../../../base/listeners.js';
 import { endsInTime, sleep } from '../../../base/time/waiting.js';
-import type { LinkEvent } from '../../../cluster/link/api.js';
+import type { Link, LinkEvent } from '../../../cluster/link/api.js';
 import type { BrokerLinks, BrokerPeers } from './broker-peers.js';
 
 /**
@@ -15,28 +15,47 @@ export class RejoinWait {
   readonly stop: Unlisten;
   readonly #clock: Clock;
   readonly #peers: BrokerPeers;
-  /** When each peer lost its link. Only those that did so shortly before the latest one are remembered. */
-  readonly #lostAt = new Map<string, number>();
-  /** True while this node has no link to any peer, after having had some. */
-  #isIsolated = false;
+  readonly #links: BrokerLinks;
+  /** The brokers whose links broke. Only those that did so shortly before the latest one are remembered. */
+  readonly #lost = new Map<string, { readonly epoch: number; readonly at: number }>();
+  /** The links whose peer has been a broker. */
+  readonly #brokerLinks = new WeakSet<Link>();
+  /** True from the loss of the last link to a peer until a lost broker returns. */
+  #wasIsolated = false;
 
   constructor(clock: Clock, peers: BrokerPeers, links: BrokerLinks) {
     this.#clock = clock;
     this.#peers = peers;
-    this.stop = links.listen((event) => this.#onLink(event, links));
+    this.#links = links;
+    this.stop = links.listen((event) => this.#onLink(event));
   }
 
-  #onLink({ kind, link: { peer } }: LinkEvent, links: BrokerLinks): void {
-    if (peer.role !== 'peer') return;
-    if (kind === 'down') {
-      const now = this.#clock.now();
-      for (const [node, lostAt] of this.#lostAt) if (now - lostAt > sameOutageMs) this.#lostAt.delete(node);
-      this.#lostAt.set(peer.name, now);
-      this.#isIsolated = links.links().every((other) => other.peer.role !== 'peer');
-    } else if (this.#isIsolated) {
-      this.#isIsolated = false;
-      this.pending ??= this.#awaitNodes([...this.#lostAt.keys()]);
+  /** Call this before the list of brokers changes, because a failed broker may leave it before its link goes down. */
+  rememberBrokers(): void {
+    for (const node of this.#peers.others.keys()) {
+      const link = this.#links.findLink(node);
+      if (link !== undefined) this.#brokerLinks.add(link);
     }
+  }
+
+  #onLink(event: LinkEvent): void {
+    const { role, name, epoch } = event.link.peer;
+    if (role !== 'peer') return;
+    if (event.kind === 'down') {
+      const now = this.#clock.now();
+      for (const [node, { at }] of this.#lost) if (now - at > sameOutageMs) this.#lost.delete(node);
+      const wasBroker = this.#peers.isBroker(name) || this.#brokerLinks.has(event.link);
+      if (wasBroker && event.reason !== 'left') this.#lost.set(name, { epoch, at: now });
+      this.#wasIsolated = this.#links.links().every((other) => other.peer.role !== 'peer');
+      return;
+    }
+    // Only the return of the same process shows that this node was cut off. A new or restarted node does not.
+    if (this.#wasIsolated && this.#lost.get(name)?.epoch === epoch) {
+      this.#wasIsolated = false;
+      this.pending ??= this.#awaitNodes([...this.#lost.keys()]);
+      this.#lost.clear();
+    }
+    this.#lost.delete(name);
   }
 
   async #awaitNodes(nodes: readonly string[]): Promise<void> {
@@ -55,8 +74,8 @@ export class RejoinWait {
   }
 }
 
-/** The links of a rejoining node are normally up within a few hundred milliseconds of each other. */
-const waitMsMax = 1000;
+/** After a long partition, links can return seconds apart. The wait is limited because a lost node may be dead. */
+const waitMsMax = 3000;
 const pollIntervalMs = 10;
 /** The links of a node that is cut off time out within this time of each other. */
 const sameOutageMs = 30_000;

@@ -19,6 +19,8 @@ export class RetainedWrites {
    * ones.
    */
   readonly #lastWrites = new Map<number, Promise<unknown>>();
+  /** The last write to each slot of a client's _presence_, which is a message on the topic of its will. */
+  readonly #lastPresenceWrites = new Map<number, Promise<unknown>>();
   /** The next query to the other brokers. All readers of one turn of the event loop share it. */
   #nextQuery: { readonly slots: Set<number>; readonly stored: Promise<unknown> } | undefined;
 
@@ -32,9 +34,16 @@ export class RetainedWrites {
     this.#lastWrites.set(slot, stored);
   }
 
-  /** Resolves when the messages that this node has sent to these slots so far are stored, or have timed out. */
-  whenOwnStored(slots: readonly number[]): Promise<unknown> {
-    return Promise.all(slots.flatMap((slot) => this.#lastWrites.get(slot) ?? []));
+  /** Marks the last write to a slot as a client's presence. Resolves when it is stored, or has timed out. */
+  markAsPresence(slot: number): Promise<unknown> {
+    const stored = this.#lastWrites.get(slot) ?? Promise.resolve();
+    this.#lastPresenceWrites.set(slot, stored);
+    return stored;
+  }
+
+  /** Resolves when the presence messages that this node has sent so far are stored, or have timed out. */
+  whenPresenceStored(): Promise<unknown> {
+    return Promise.all(this.#lastPresenceWrites.values());
   }
 
   /**
