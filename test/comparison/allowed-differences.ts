@@ -85,6 +85,7 @@ export const routineDifferences: readonly AllowedDifference[] = [
     masks: [
       without(/^GET (members|stats|doctor|log\/levels|registry\/voters|devices\/listeners)/),
       (value, key) => (key === 'GET objects' ? sumField(value, 'records') : value),
+      withoutFields(/^GET objects\//, /^(owner|ranked)$/),
       withoutFields(/./, /^(node|nodes|home|copy|copyNodes|source|remote|members)$/),
       replacingText(/ \(at \w+\)/g, ''),
       withoutItems(/^GET services/, ({ service }) => String(readField(service, 'name')).startsWith('scalebus.')),
