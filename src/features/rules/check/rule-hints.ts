@@ -15,7 +15,7 @@ export function findHint(
   if (missingFieldHint !== undefined) return missingFieldHint;
   const { in: eventCount = 0, filtered = 0, failed = 0, late = 0, unknown: missingFieldCount = 0 } = counters;
   if (eventCount === 0 && from.length > 0) {
-    return `no event has come on ${from.join(', ')} since the rule started${explainSilence(from, topics)}`;
+    return `no event has come on ${from.join(', ')}${explainSilence(from, topics)}`;
   }
   if (eventCount === 0) return undefined;
   if (filtered === eventCount) return 'where was false for every event; scalebus rule tap shows the values';
