@@ -192,6 +192,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   jobs: 'add cancel cancelAll info jobs pause removeAll resume retry retryAll runs start startMany',
   devices: 'listeners result',
   'device-secrets': 'rotateProduct',
+  edges: 'list',
   files: 'abort begin finish info list read remove sign write',
   history: 'compact list',
   rollouts: 'heard keep order',
