@@ -141,8 +141,9 @@ export function writeDisconnect(
   properties: Properties,
 ): Uint8Array | undefined {
   // libmosquitto up to 2.0.14 never reconnects after a DISCONNECT. The packet is optional, so a stopping broker sends
-  // it only if it can name another one, which has a different code.
-  if (terms.level !== 5 || code === undefined || code === codes.stopping) return undefined;
+  // it only if it can name another one, which has a different code, or if `properties` has a reason that must be told.
+  const isPlainStop = code === codes.stopping && properties.reasonString === undefined;
+  if (terms.level !== 5 || code === undefined || isPlainStop) return undefined;
   const reason = terms.wantsReasons ? { ...properties, reasonString: why } : properties;
   const packets = [writeReason('disconnect', code, reason), writeReason('disconnect', code)];
   return packets.find(({ length }) => length <= terms.packetBytesMax);

@@ -142,7 +142,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
  */
 function disconnectIfRefused(node: HostNode, { clients }: Broker): () => void {
   return onClientsRefused(node, (why) => {
-    for (const client of clients) client.close(codes.stopping, why);
+    for (const client of clients) client.close(codes.stopping, why, { reasonString: why });
   });
 }
 
