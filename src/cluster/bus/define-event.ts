@@ -182,8 +182,8 @@ export function defineEvent(
   checkOptionNames(options, new Set(['schema', 'description', 'version', 'strictVersions']), 'defineEvent');
   checkTopic(topic);
   const { schema = anyValue, description, version } = options;
-  if (version !== undefined && !/^\d+\.\d+\.\d+[\w.+-]{0,64}$/.test(version)) {
-    throw optionError('version', 'give one such as 1.0.0', version);
+  if (version !== undefined && !/^\d+\.\d+\.\d+\S{0,64}$/.test(version)) {
+    throw optionError('version', "give a semantic version such as '1.0.0'", version);
   }
   return { topic, schema, description, ...createMethods({ ...options, topic }, decodeWith(schema)) };
 }
@@ -204,12 +204,12 @@ const anyValue: StandardSchema = { '~standard': { validate: (value) => ({ value 
 /** Implements the methods of `EventDefinition`, untyped. */
 function createMethods(declared: DeclaredEvent, decode: (value: unknown) => unknown): object {
   const { topic, version, strictVersions } = declared;
-  const receiver: ReceiverVersion = { pattern: topic.replaceAll(placeholder, '*'), version, isStrict: strictVersions };
+  const receiver: ReceiverVersion = { pattern: topic.replaceAll(placeholder, '*'), version, strictVersions };
   const withVersion = (options?: PublishOptions): PublishOptions | undefined =>
     version === undefined
       ? options
       : { ...options, headers: { ...options?.headers, [versionHeader]: `${version} ${receiver.pattern}` } };
-  const placeholderNames = new Set(Array.from(topic.matchAll(placeholder), ([, name = '']) => name));
+  const placeholderNames = new Set(topic.match(placeholder)?.map((part) => part.slice(1, -1)));
   const declare = <Bus extends object>(bus: Bus): Bus => {
     const events = eventsOf(bus);
     if (events.size < declaredMax) events.set(topic, declared);

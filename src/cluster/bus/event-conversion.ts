@@ -48,5 +48,5 @@ export interface ReceiverVersion {
   readonly pattern: string;
   readonly version: string | undefined;
   /** True if the receiver refuses an event whose version its own does not satisfy. */
-  readonly isStrict: boolean | undefined;
+  readonly strictVersions: boolean | undefined;
 }

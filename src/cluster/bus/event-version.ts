@@ -69,14 +69,14 @@ export class VersionMismatches {
   }
 
   /** Records an event that the receiver may not fully understand. Throws `incompatible` if the receiver refuses it. */
-  check({ pattern, version, isStrict }: ReceiverVersion, { headers }: BusEvent): void {
+  check({ pattern, version, strictVersions }: ReceiverVersion, { headers }: BusEvent): void {
     const published = headers[versionHeader]?.split(' ', 1)[0];
     if (published === undefined || canRead(version, published)) return;
     // Rules and handlers may copy the headers of an event to another one, to which the version does not apply.
     if (headers[versionHeader] !== `${published} ${pattern}`) return;
     const subscribed = version ?? 'none';
     this.#record({ event: pattern, published, subscribed });
-    if (!isStrict) return;
+    if (!strictVersions) return;
     throw new ClusterError('incompatible', `${pattern} has version ${published}, but its receiver has ${subscribed}`);
   }
 
