@@ -55,6 +55,9 @@ export class ServiceData {
     assert.equal(await charge(old, b, 'first answer'), 'first answer');
     this.#audit = await readRows(old, b, 'audit');
     assert.ok(this.#audit.some((row) => readField(row, 'user') === 'anna@acme'));
+    // The release writes entries for traffic a second late, and nothing shows when it has. An earlier backup lacks them.
+    const newestMs = Math.max(...this.#audit.map((row) => Number(readField(row, 'atMs'))));
+    await eventually('the audit log is on disk', () => Date.now() > newestMs + 2000);
     const device = await plant.connect({});
     // A replay of the log must end with the newer value.
     for (const temperature of [70, 71]) {
