@@ -160,6 +160,11 @@ export interface Log {
   /** Describes the incomplete end that was cut off when the log was opened. `undefined` if the end was intact. */
   readonly loss: LogLoss | undefined;
   /**
+   * @internal The first unreadable record among those that were not known to be synced when the log was opened, if
+   * readable ones follow. Either a power failure has torn that write, or it was synced and is corrupt.
+   */
+  readonly tailHoleAt?: number | undefined;
+  /**
    * Optional. First sequence of the oldest missing file. Set if files were deleted or replaced while the log was open,
    * or the oldest ones were deleted before it was opened. Readers get their records as a `damaged` gap.
    */

@@ -39,6 +39,8 @@ export interface OpenedLog {
   readonly segment: WriterSegment | undefined;
   /** The incomplete end that was cut off, if any. */
   readonly loss: LogLoss | undefined;
+  /** See `Log.tailHoleAt`. */
+  readonly tailHoleAt?: number | undefined;
   /** True if the log was truncated after corrupt records, which remain as a gap because they had been synced. */
   readonly retainsGap?: boolean;
   /**

@@ -48,6 +48,7 @@ import { WriteTick } from './write-tick.js';
 export class SegmentLog implements Log, ReadableLog {
   readonly id: string;
   readonly loss: LogLoss | undefined;
+  readonly tailHoleAt: number | undefined;
   readonly #context: LogContext;
   readonly #writer: LogWriter;
   #lazyDisk: LogDisk | undefined;
@@ -78,6 +79,7 @@ export class SegmentLog implements Log, ReadableLog {
     const { shared, options } = context;
     this.id = opened.id ?? shared.newId();
     this.loss = opened.loss;
+    this.tailHoleAt = opened.tailHoleAt;
     this.#context = context;
     this.#onClosed = onClosed;
     const { durability, segmentBytes, waitingBytesMax } = options;

@@ -33,6 +33,7 @@ import type { StartPoint } from './reading/start-point.js';
 import type { EarlyFeed } from './recorder-feed.js';
 import { consumerStateToBytes, notesKey, reasonLengthMax, reasonsKey } from './machine/consumer-state.js';
 import { storedOrUnknown } from './stored-or-unknown.js';
+import { createLostMarker } from './lost-marker.js';
 import { Origins } from './origins.js';
 import type {
   ChunkSource,
@@ -272,13 +273,13 @@ export class HostedStream {
     }
   }
 
-  /** Appends a gap marker for records of another log that will never arrive. */
+  /**
+   * Appends a gap marker for records of another log that will never arrive. With the stream's own id, they are records
+   * that a merge could not read.
+   */
   writeLost(originId: string, count: number): void {
-    const nowMs = this.#parts.clock.wallMs();
-    const headers = { 'lost-records': `${count}`, 'lost-log': originId };
-    const missed = { sinceMs: nowMs, untilMs: nowMs };
-    const head = { source: '', headers, id: undefined, key: undefined, edge: undefined, missed };
-    this.leader.write({ topic: '', head, value: new Uint8Array(0) });
+    const sequence = this.leader.write(createLostMarker(originId, count, this.#parts.clock.wallMs()));
+    if (originId === this.leader.log.id) this.#origins.mergedHole(sequence);
     this.#counts.gaps += 1;
     this.#parts.logger.warn('a stream misses records that their first node lost or deleted', {
       stream: this.leader.name,

@@ -3,6 +3,10 @@ import { ClusterError } from '../../base/errors.js';
 import { sliceRecords } from '../../io/storage/machine/record-cursor.js';
 import type { BatchOrigin, GapBatch, Log, NewBatch, RecordBatch } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
+import { hasLostMarker } from './lost-marker.js';
+import { OriginProgress } from './machine/origin-progress.js';
+import type { SequenceRun } from './machine/sequence-runs.js';
+import { isCorrupt } from './replication/corruption.js';
 import { scanLog } from './reading/log-scan.js';
 import type { StreamLeader } from './stream-leader.js';
 import type { Transfer } from './stream-host.js';
@@ -12,8 +16,8 @@ export interface OriginPosition {
   /** The first sequence of the origin that this stream does not have yet. */
   readonly next: number;
   /**
-   * The end of this stream's own log when `next` was current. The origin's records before `next` are all stored below
-   * this sequence, so a search for newer ones can start here.
+   * The end of this stream's own log when `next` was current. The origin's records from `next` on are all stored from
+   * this sequence on, so a search for them can start here. If some of them follow a hole, it is the start of that hole.
    */
   readonly localSequence: number;
 }
@@ -38,22 +42,27 @@ const checkpointStep = 1000;
  * The log is the source of truth, because each transferred batch carries its origin and its sequences there. The table
  * only has a saved position for each origin, which is never ahead of the log. After a crash, the true position is
  * recovered by scanning the log from the saved one.
+ *
+ * That scan can meet a _hole_: a power failure may persist the later parts of a write without the earlier ones. The log
+ * keeps the records after it, because corruption of a confirmed write looks the same. So the position stays before the
+ * hole, the source sends again from there, and the records that the stream already has are skipped.
  */
 export class Origins {
   readonly #leader: StreamLeader;
   readonly #log: Log;
   readonly #table: StateTable;
-  /** The positions that have been loaded, by origin. */
-  readonly #positions = new Map<string, OriginPosition>();
   /**
-   * After a network partition, the records that the other side has stored are merged into this log. This has, for each
-   * origin, its sequence after the last record that arrived in that way.
+   * The records that the stream has, by origin. An origin that is not in `#loaded` has only those that were merged into
+   * this log after a network partition.
    */
-  readonly #mergedNext = new Map<string, number>();
+  readonly #progress = new Map<string, OriginProgress>();
+  readonly #loaded = new Set<string>();
+  /** The local sequence of the first marker for a hole that a merge has brought since the stream was opened. */
+  #mergedHoleAt: number | undefined;
   readonly #loading = new Map<string, Promise<void>>();
   /**
-   * The origins that have records but no row, each with a local sequence at or before its first record. Complete once
-   * `#scanForOrigins` has run.
+   * The origins that have records but no row, each with a local sequence at or before its first record, even if that
+   * is in a hole. Complete once `#scanForOrigins` has run.
    */
   readonly #originsWithoutRow = new Map<string, number>();
   /**
@@ -94,31 +103,38 @@ export class Origins {
    * stored.
    */
   invalidate(origin: string): void {
-    this.#positions.delete(origin);
-    this.#mergedNext.delete(origin);
+    this.#loaded.delete(origin);
+    this.#progress.delete(origin);
   }
 
   /** Returns the first sequence of an origin that this stream does not have yet; 1 for a new origin. */
   async next(origin: string): Promise<number> {
-    if (!this.#positions.has(origin)) {
+    if (!this.#loaded.has(origin)) {
       const loading = this.#loading.get(origin) ?? this.#load(origin).finally(() => this.#loading.delete(origin));
       this.#loading.set(origin, loading);
       await loading;
     }
-    return this.#nextOf(origin);
+    return this.#progressOf(origin).next;
   }
 
   /**
    * Notes that records of an origin have arrived through the merge after a network partition, and not through a
    * transfer.
    */
-  merged({ log: originId, next }: BatchOrigin): void {
-    this.#noteIfWithoutRow(originId, this.#checkpointAt ?? 1);
-    this.#mergedNext.set(originId, Math.max(next, this.#mergedNext.get(originId) ?? 1));
+  merged(origin: BatchOrigin): void {
+    this.#noteIfWithoutRow(origin.log, this.#checkpointAt ?? 1);
+    this.#progressOf(origin.log).add(origin, this.#mergedHoleAt);
   }
 
-  #nextOf(origin: string): number {
-    return Math.max(this.#positions.get(origin)?.next ?? 1, this.#mergedNext.get(origin) ?? 1);
+  /** Notes that a merge has met a hole in the other log, and has appended a marker for it at `localSequence`. */
+  mergedHole(localSequence: number): void {
+    this.#mergedHoleAt ??= localSequence;
+  }
+
+  #progressOf(origin: string): OriginProgress {
+    const progress = this.#progress.get(origin) ?? new OriginProgress();
+    this.#progress.set(origin, progress);
+    return progress;
   }
 
   /**
@@ -129,7 +145,8 @@ export class Origins {
   async append(transfer: Transfer, onGap: (gap: GapBatch) => void): Promise<OriginPosition> {
     await this.next(transfer.log);
     // Read the position again, because another transfer of the same log may have come first.
-    let next = this.#nextOf(transfer.log);
+    const progress = this.#progressOf(transfer.log);
+    const { next } = progress;
     // The negated form also rejects a `from` that is not a number.
     if (!(transfer.from <= next)) {
       throw new ClusterError(
@@ -139,16 +156,15 @@ export class Origins {
     }
     this.#noteIfWithoutRow(transfer.log, this.#log.end);
     for (const batch of transfer.batches) {
-      if (batch.next <= next) continue;
-      this.#leader.checkCapacity();
-      if (batch.kind === 'gap') onGap(batch);
-      else this.#leader.writeBatch(toNewBatch(transfer.log, batch, next));
-      next = batch.next;
+      for (const missing of progress.listMissing(batch)) {
+        this.#leader.checkCapacity();
+        if (batch.kind === 'gap') onGap({ ...batch, ...missing });
+        else this.#leader.writeBatch(toNewBatch(transfer.log, batch, missing));
+      }
+      progress.advance(batch.next);
     }
-    next = Math.max(next, transfer.next);
-    const position = { next, localSequence: this.#log.next };
-    this.#positions.set(transfer.log, position);
-    return position;
+    progress.advance(transfer.next);
+    return { next: progress.next, localSequence: progress.holeAt ?? this.#log.next };
   }
 
   /** Stores a position that `append` has returned, once the log has stored its records. */
@@ -178,8 +194,8 @@ export class Origins {
   async #scanForOrigins(): Promise<void> {
     if (this.#hasScannedOrigins) return;
     const from = Math.max(this.#log.first, this.#checkpointAt ?? 1);
-    this.#originScan ??= scanLog(this.#log, from, ({ origin, first }) => {
-      if (origin !== undefined) this.#noteIfWithoutRow(origin.log, first);
+    this.#originScan ??= this.#scan(this.#log, from, (origin, first, holeAt) => {
+      this.#noteIfWithoutRow(origin.log, holeAt ?? first);
     }).finally(() => {
       this.#originScan = undefined;
     });
@@ -196,23 +212,54 @@ export class Origins {
     if (!this.#table.has(origin) || this.#checkpointAt !== undefined) await this.#scanForOrigins();
     const initialPosition = { next: 1, localSequence: this.#originsWithoutRow.get(origin) ?? this.#log.end };
     const stored = this.#table.has(origin) ? bytesToPosition(this.#table.get(origin)) : initialPosition;
-    let { next } = stored;
-    await scanLog(this.#log, Math.max(this.#log.first, stored.localSequence), (batch) => {
-      if (batch.origin?.log === origin) next = Math.max(next, batch.origin.next);
+    let recovered = await this.#recover(this.#log, origin, stored);
+    // An offline replica may have the records of the hole. If the source sent them again, a later repair would
+    // duplicate them.
+    const { replicated } = this.#leader;
+    if (recovered.holeAt !== undefined && replicated !== undefined) {
+      recovered = await this.#recover(replicated.repairAwaitingLog, origin, stored);
+    }
+    this.#progressOf(origin).addAll(recovered);
+    this.#loaded.add(origin);
+  }
+
+  async #recover(log: Pick<Log, 'read'>, originId: string, stored: OriginPosition): Promise<OriginProgress> {
+    const progress = new OriginProgress();
+    progress.advance(stored.next);
+    await this.#scan(log, Math.max(this.#log.first, stored.localSequence), (origin, _first, holeAt) => {
+      if (origin.log === originId) progress.add(origin, holeAt);
     });
-    this.#positions.set(origin, { next, localSequence: this.#log.end });
+    return progress;
+  }
+
+  /** Visits the copied batches from `from` on, each with its local sequence and that of the first hole before it. */
+  #scan(
+    log: Pick<Log, 'read'>,
+    from: number,
+    visit: (origin: BatchOrigin, first: number, holeAt: number | undefined) => void,
+  ): Promise<void> {
+    const { id, end } = this.#log;
+    const isCleaned = this.#leader.newestPerTopic !== undefined;
+    let holeAt: number | undefined;
+    const onRecords = (batch: RecordBatch): void => {
+      if (batch.origin !== undefined) visit(batch.origin, batch.first, holeAt);
+      if (holeAt === undefined && (isCorrupt(batch, isCleaned) || hasLostMarker(batch, id))) holeAt = batch.first;
+    };
+    return scanLog({ end, read: (start) => log.read(start) }, from, onRecords, (gap) => {
+      if (gap.reason === 'damaged') holeAt ??= gap.first;
+    });
   }
 }
 
-/** Converts a transferred batch for appending: adds its origin, and drops the records that this stream already has. */
-function toNewBatch(originId: string, batch: RecordBatch, next: number): NewBatch {
+/** Converts the part `missing` of a transferred batch for appending, and adds its origin. */
+function toNewBatch(originId: string, batch: RecordBatch, missing: SequenceRun): NewBatch {
   const { life, timeMs } = batch;
-  const duplicateCount = Math.max(0, next - batch.first);
-  const count = batch.count - duplicateCount;
+  const from = missing.first - batch.first;
+  const to = missing.next < batch.next ? Math.min(batch.count, missing.next - batch.first) : batch.count;
+  const count = to - from;
   if (count <= 0) throw new ClusterError('invalid-value', `a transfer ends at ${batch.next} and has fewer records`);
-  const origin = { log: originId, life, first: batch.first + duplicateCount, next: batch.next };
-  const body = duplicateCount === 0 ? batch.body : sliceRecords(batch.body, duplicateCount, batch.count);
-  return { body, count, timeMs, origin };
+  const body = count === batch.count ? batch.body : sliceRecords(batch.body, from, to);
+  return { body, count, timeMs, origin: { log: originId, life, ...missing } };
 }
 
 function positionToBytes({ next, localSequence: seenAt }: OriginPosition): Uint8Array {

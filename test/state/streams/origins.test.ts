@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/logger.js';
 import type { DataDirectory } from '../../../src/io/storage/data-directory.js';
-import type { Log } from '../../../src/io/storage/log.js';
+import type { Log, LogBatch, RecordBatch } from '../../../src/io/storage/log.js';
+import { RecordCursor } from '../../../src/io/storage/machine/record-cursor.js';
 import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
 import { Origins } from '../../../src/state/streams/origins.js';
+import { scanLog } from '../../../src/state/streams/reading/log-scan.js';
+import { createPlaceholder } from '../../../src/state/streams/replication/corruption.js';
 import { StreamLeader } from '../../../src/state/streams/stream-leader.js';
 import { makeFolder, openRealFolder } from '../../io/storage/real-folder.js';
 
@@ -73,6 +76,57 @@ describe('the origins of a stream', () => {
     folder.state.table('origins').delete(north);
     open(1);
     assert.equal(await origins.next(north), 2001);
+  });
+
+  describe('with a hole in the log', () => {
+    const range = (first: number, next: number): RecordBatch => {
+      const writer = new RecordWriter(1024, 1);
+      for (let value = first; value < next; value += 1) writer.add({ topic: '/t', value: Uint8Array.of(value) }, 1);
+      return { ...writer.take(), kind: 'records', first, next, life: 1, timeMs: 1 };
+    };
+
+    /** Resolves with the reported gaps. */
+    async function send(batch: LogBatch): Promise<readonly (readonly number[])[]> {
+      const gaps: (readonly number[])[] = [];
+      const sent = { log: north, from: batch.first, batches: [batch], next: batch.next };
+      const position = await origins.append(sent, ({ first, next }) => gaps.push([first, next]));
+      await log.stored();
+      origins.save(north, position);
+      return gaps;
+    }
+
+    async function readValues(): Promise<readonly number[]> {
+      const values: number[] = [];
+      const cursor = new RecordCursor();
+      await scanLog(log, 1, (batch) => {
+        cursor.open(batch);
+        while (cursor.move()) values.push(...cursor.value);
+      });
+      return values;
+    }
+
+    beforeEach(async () => {
+      log.appendBatch(createPlaceholder({ first: 1, next: 4 }));
+      log.appendBatch({ ...range(4, 6), origin: { log: north, life: 1, first: 4, next: 6 } });
+      await log.stored();
+    });
+
+    it('stay before it, and skip the later records, also after a restart in the middle', async () => {
+      assert.equal(await origins.next(north), 1);
+      await send(range(1, 3));
+      open();
+      assert.equal(await origins.next(north), 3);
+      await send(range(3, 8));
+      assert.deepEqual(await readValues(), [4, 5, 1, 2, 3, 6, 7]);
+      open();
+      assert.equal(await origins.next(north), 8);
+      assert.equal(readFrom.at(-1), log.end);
+    });
+
+    it('report only its records as lost if the source has deleted them', async () => {
+      assert.deepEqual(await send({ kind: 'gap', first: 1, next: 6, reason: 'removed' }), [[1, 4]]);
+      assert.equal(await origins.next(north), 6);
+    });
   });
 
   it('read the old records once per corruption of the store, not at every start', async () => {

@@ -122,6 +122,8 @@ export interface LogEnd {
   readonly canContinue: boolean;
   /** Corrupt ranges before the end. */
   readonly corruptRanges: readonly SequenceRange[];
+  /** See `Log.tailHoleAt`. */
+  readonly tailHoleAt: number | undefined;
 }
 
 /**
@@ -130,7 +132,8 @@ export interface LogEnd {
  * After a power failure, unsynced writes may have reached the disk partially and in any order. Each batch records what
  * had been synced when it was written, so a gap in the unsynced tail can be distinguished from other corruption. With
  * `cutsUnsynced`, the log is truncated at such a gap: its records depend on each other, so it must not expose later
- * changes without earlier ones. Other logs retain whatever is readable.
+ * changes without earlier ones. Other logs retain whatever is readable, because nothing records the sync of the
+ * last write, so the gap may also be corruption before acknowledged records.
  */
 export function findLogEnd(scans: readonly SegmentScanResult[], cutsUnsynced: boolean): LogEnd {
   const lastWithRecords = Math.max(
@@ -143,7 +146,8 @@ export function findLogEnd(scans: readonly SegmentScanResult[], cutsUnsynced: bo
     return lacksLastRecords ? end.gaps.concat({ first: end.next, next: end.limit }) : end.gaps;
   });
   const synced = Math.max(...scans.map((end) => end.synced));
-  const truncatingGap = cutsUnsynced ? gaps.find((gap) => gap.next > synced) : undefined;
+  const tailGap = gaps.find((gap) => gap.next > synced);
+  const truncatingGap = cutsUnsynced ? tailGap : undefined;
   // A gap may begin before `synced` and reach beyond it. The log is then truncated at `synced`, and the synced part of
   // the gap stays as ordinary corruption. Leaving the whole gap in place is no option: readers would see the records
   // after it, and the next open could still cut those off.
@@ -162,5 +166,6 @@ export function findLogEnd(scans: readonly SegmentScanResult[], cutsUnsynced: bo
     lostBytes: truncatingGap === undefined ? trailingBytes : Math.max(1, trailingBytes),
     canContinue: truncatingGap === undefined && trailingBytes === 0 && last?.next === next,
     corruptRanges: gaps.filter(({ first }) => first < next),
+    tailHoleAt: cutsUnsynced || tailGap === undefined ? undefined : Math.max(tailGap.first, synced),
   };
 }

@@ -133,6 +133,24 @@ export function findConfirmedEnd(history: TermHistory, mark: ConfirmedMark | und
   return mark === undefined || index === -1 ? 0 : Math.min(mark.next, endOf(history, index));
 }
 
+/**
+ * True if a node's records from `from` on were certainly never confirmed, because they belong to its last term, and one
+ * of `others` is a follower of that term and has none of them. This requires that all replicas sync before they
+ * respond.
+ */
+export function isProvenUnconfirmed(
+  history: TermHistory,
+  mark: ConfirmedMark | undefined,
+  from: number,
+  others: readonly Candidate[],
+): boolean {
+  const last = history.terms.at(-1);
+  if (last === undefined || from < last.first || from >= history.next || from < findConfirmedEnd(history, mark)) {
+    return false;
+  }
+  return others.some(({ node, next }) => next <= from && followersOfTerm(last).includes(node));
+}
+
 function findNextTerm({ terms }: TermHistory, term: Term): Term | undefined {
   const index = terms.findIndex(({ id }) => id === term.id);
   return index === -1 ? undefined : terms[index + 1];

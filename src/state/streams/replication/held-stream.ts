@@ -3,8 +3,10 @@ import { isFileStream } from '../../../cluster/access/system-names.js';
 import { ClusterError } from '../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../base/text.js';
 import {
+  type Candidate,
   type ConfirmedMark,
   followersOfTerm,
+  isProvenUnconfirmed,
   reachedTerms,
   type Term,
   type TermHistory,
@@ -14,7 +16,7 @@ import type { Log, LogGrace, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import { logName, repairsLogName, formatValue, toLogOptions } from '../definition.js';
-import { hasSameReplication, toLegacyDefinition } from '../replication-settings.js';
+import { hasSameReplication, syncOf, toLegacyDefinition } from '../replication-settings.js';
 import { heldTable, listStateDeletions } from '../opening/stream-rows.js';
 import { outranks, type StreamPlace } from '../stream-directory.js';
 import { StreamLeader } from '../stream-leader.js';
@@ -142,6 +144,8 @@ export class HeldStream {
   #writer: StreamLeader | undefined;
   /** The lowest `Log.missingFrom` seen: where the oldest deleted or replaced file began. It survives a reopening. */
   #missingFrom: number | undefined;
+  /** `Log.tailHoleAt`, until this node leads or follows. It survives a reopening. */
+  #tailHoleAt: number | undefined;
   readonly #mayDropUnilaterally: (isFull: boolean) => boolean;
   /** The leader's oldest sequence, as of its last update. */
   #leaderFirst = 0;
@@ -237,6 +241,7 @@ export class HeldStream {
     // rolled back, they are readable again, and followers must not be told to delete them.
     this.trimmedBefore = Math.min(this.trimmedBefore, log.first);
     this.hasLostNewestRecords ||= log.loss !== undefined;
+    this.#tailHoleAt ??= log.tailHoleAt;
     log.listenMissing?.(() => {
       this.#missingFrom = Math.min(this.#missingFrom ?? Infinity, log.missingFrom ?? log.first);
       this.isProven = false;
@@ -253,8 +258,35 @@ export class HeldStream {
     return { history, batches };
   }
 
+  /**
+   * Before a takeover, truncates the log at a hole in its last write, if the other `replicas` prove that the write was
+   * never confirmed. The records after the hole would otherwise overtake those in it, which their writers send again.
+   */
+  async truncateTornWrite(replicas: readonly Candidate[]): Promise<void> {
+    const from = this.#tailHoleAt;
+    const { definition, confirmed } = this.#row;
+    // A follower that does not sync can lose confirmed records, and a corrupt store may have lost later terms.
+    if (from === undefined || syncOf(definition) !== 'always' || this.isDamaged) return;
+    // With `eventsPerTopic`, a record after the hole may have caused the deletion of an older one.
+    if (definition.retention?.eventsPerTopic !== undefined) return;
+    if (!isProvenUnconfirmed(this.history, confirmed, from, replicas)) return;
+    await this.truncate(from);
+    this.#tailHoleAt = undefined;
+  }
+
+  /**
+   * Before this node follows, fetches the records of a hole in its last write. The leader takes the end of the log as
+   * proof that this node has all earlier records, and confirms them.
+   */
+  async repairTornWrite(): Promise<void> {
+    if (this.#tailHoleAt === undefined) return;
+    await this.repairs.check({ first: this.#tailHoleAt, next: this.log.end }, Infinity);
+    this.#tailHoleAt = undefined;
+  }
+
   /** Called when this node has stored its term as the new leader. */
   noteTakeOver(): void {
+    this.#tailHoleAt = undefined;
     this.hasLostNewestRecords = false;
     this.isProven = this.wasLeader = true;
   }

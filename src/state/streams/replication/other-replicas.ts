@@ -44,6 +44,8 @@ export class OtherReplicas {
    * count.
    */
   readonly hasLeader: boolean;
+  /** The other nodes that have the stream and do not lead it. */
+  readonly replicas: readonly Candidate[];
   /** The replica ids of the nodes that have the stream; `undefined` for a node of an earlier release. */
   readonly ids: readonly (string | undefined)[];
   /**
@@ -85,6 +87,7 @@ export class OtherReplicas {
       if (status.kind !== 'home' || (row.definition.strict === true && status.isStrict === false)) return false;
       return isSameStream(row, status);
     });
+    this.replicas = replicas;
     this.ids = replicas.map(({ holder: replica }) => replica);
     this.proven = replicas.filter(({ isProven }) => isProven === true).flatMap(({ holder: replica }) => replica ?? []);
     // Earlier releases ignore corruption in the ranking, and all nodes must compute the same order.

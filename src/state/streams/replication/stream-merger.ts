@@ -1,17 +1,12 @@
 import { readRetained } from '../../../io/storage/hidden-records.js';
 import { RecordCursor, sliceRecords } from '../../../io/storage/machine/record-cursor.js';
 import { readRecordHead } from '../machine/record-head.js';
+import { SequenceRuns } from '../machine/sequence-runs.js';
 import { findTerm, type Term } from '../machine/term-history.js';
 import type { BatchOrigin, Log, NewBatch, RecordBatch } from '../../../io/storage/log.js';
 import { scanLog } from '../reading/log-scan.js';
 import type { IndexOwner } from '../capacity/index-table.js';
 import { RecentIds } from '../stream-index.js';
-
-/** A half-open range of consecutive sequences. */
-interface SequenceRun {
-  readonly first: number;
-  next: number;
-}
 
 /**
  * Deduplicates a merge on the leader. After a network partition, a returning replica submits its records from `fork`
@@ -36,10 +31,8 @@ export class StreamMerger {
    * passed to `ids` and `addOrigin`.
    */
   readonly ready: Promise<unknown>;
-  /**
-   * The sequences that the stream already has, as sorted runs, by the id of the term or log in which they originated.
-   */
-  readonly #runsByOrigin = new Map<string, SequenceRun[]>();
+  /** The sequences that the stream already has, by the id of the term or log in which they originated. */
+  readonly #runsByOrigin = new Map<string, SequenceRuns>();
 
   constructor(log: Log, fork: number, indexOwner: IndexOwner) {
     this.fork = fork;
@@ -57,15 +50,10 @@ export class StreamMerger {
     }
   }
 
-  addOrigin({ log: originId, first, next }: BatchOrigin): void {
-    const runs = this.#runsByOrigin.get(originId) ?? [];
-    this.#runsByOrigin.set(originId, runs);
-    // Use a binary search, because there can be many runs: copying only some topics of another stream leaves a hole for
-    // each skipped record.
-    const index = countUpTo(runs, first);
-    const before = runs[index - 1];
-    if (before !== undefined && before.next >= first) before.next = Math.max(before.next, next);
-    else if (first < next) runs.splice(index, 0, { first, next });
+  addOrigin(origin: BatchOrigin): void {
+    const runs = this.#runsByOrigin.get(origin.log) ?? new SequenceRuns();
+    this.#runsByOrigin.set(origin.log, runs);
+    runs.add(origin);
   }
 
   /**
@@ -75,7 +63,7 @@ export class StreamMerger {
     const { origin, timeMs } = batch;
     // Adding this offset to a sequence of the batch gives the record's sequence in its origin.
     const originOffset = origin === undefined ? 0 : origin.first - batch.first;
-    const newRuns: (SequenceRun & { readonly log: string })[] = [];
+    const newRuns: { readonly log: string; readonly first: number; next: number }[] = [];
     const cursor = new RecordCursor();
     cursor.open(batch);
     while (cursor.move()) {
@@ -103,8 +91,7 @@ export class StreamMerger {
   }
 
   #hasRecord(originId: string, sequence: number): boolean {
-    const runs = this.#runsByOrigin.get(originId) ?? [];
-    return sequence < (runs[countUpTo(runs, sequence) - 1]?.next ?? 0);
+    return this.#runsByOrigin.get(originId)?.has(sequence) === true;
   }
 
   async #scan(log: Log): Promise<void> {
@@ -115,15 +102,4 @@ export class StreamMerger {
       if (origin !== undefined) this.addOrigin(origin);
     });
   }
-}
-
-/** Returns the number of runs that begin at or before `sequence`. */
-function countUpTo(runs: readonly SequenceRun[], sequence: number): number {
-  let [from, to] = [0, runs.length];
-  while (from < to) {
-    const middle = (from + to) >> 1;
-    if ((runs[middle]?.first ?? 0) <= sequence) from = middle + 1;
-    else to = middle;
-  }
-  return from;
 }

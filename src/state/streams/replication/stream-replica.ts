@@ -246,6 +246,7 @@ export class StreamReplica {
         await this.#delete();
         throw this.#createRefusalError();
       }
+      await this.#held.repairTornWrite();
       this.#standby?.stop();
       this.#endVacancy();
       this.#session = { id: session, home: leader, isNew: true };
@@ -578,6 +579,7 @@ export class StreamReplica {
     if (strict !== undefined && admission === undefined) return;
     const number = admission?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
     await this.#awaitDisk(held.reopenIntact());
+    if (succession !== undefined) await held.truncateTornWrite(succession.others.replicas);
     // A doubtful term may lack confirmed records, so a returning replica submits its extra records instead of
     // truncating them.
     const isDoubtful =
