@@ -147,6 +147,15 @@ class EventRun {
     // Newly linked nodes learn of the subscriptions, after which the checker expects their events too.
     for (const one of this.#hosts.values()) one.subscriptions.reconfirm();
     await this.#cluster.pass(this.#random.below(10) === 0 ? this.#random.below(6000) : this.#random.below(200));
+    this.#recordLinks();
+  }
+
+  #recordLinks(): void {
+    for (const { node, generation } of this.#hosts.values()) {
+      for (const link of node.bus.links()) {
+        for (const group of this.#allGroups()) group.recordLink(generation, `${link.node}@${link.epoch}`, link);
+      }
+    }
   }
 
   async #injectOrEndFault(host: EventNode | undefined): Promise<void> {

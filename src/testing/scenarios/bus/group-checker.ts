@@ -1,4 +1,5 @@
 import type { BusEvent } from '../../../cluster/bus/api.js';
+import type { BusLinkInfo } from '../../../cluster/bus/link-info.js';
 import { type MarkedValue, eventIdOf } from './bus-checker.js';
 
 /** A member of a group, as the checker sees it. */
@@ -29,6 +30,9 @@ export type ReportedLosses = (from: string, to: string) => number;
  * the chosen node (a drop, a gap, an unknown or refused delivery), or because a killed process held the event. Each
  * report and each held event explains one loss. A killed process can have held an event only if the event is recent,
  * and no later event from the same publisher to the same process was delivered.
+ *
+ * An unacknowledged event stays recent while its link is down. The publisher retains it until it declares the receiver
+ * failed, and an isolated node defers that verdict, because its own network is the likely cause.
  */
 export class GroupChecker {
   readonly violations: string[] = [];
@@ -60,11 +64,19 @@ export class GroupChecker {
     }
   }
 
+  /** Records the current state of the link from the process `from` to the process `to`. */
+  recordLink(from: string, to: string, { linked, inFlight }: Pick<BusLinkInfo, 'linked' | 'inFlight'>): void {
+    for (const event of this.#listSent(from, to)) {
+      if (inFlight === 0) event.hasLeftPublisher = true;
+      if (!linked && !event.hasLeftPublisher) event.waitingSinceMs = this.#nowMs();
+    }
+  }
+
   /** Records that a publisher was killed while the process `to` had not yet acknowledged `inFlight` of its events. */
   publisherDied(publisher: string, to: string, inFlight: number): void {
     // Events between two nodes stay in order, so those in flight are the most recent ones.
     for (const event of this.#listPending(publisher, to).toReversed().slice(0, inFlight)) {
-      event.diedWithPublisher = true;
+      event.diedWithPublisher = !event.hasLeftPublisher;
     }
   }
 
@@ -72,9 +84,10 @@ export class GroupChecker {
   willPublish(value: MarkedValue): void {
     this.#events.set(eventIdOf(value), {
       generation: value.life,
-      atMs: this.#nowMs(),
+      waitingSinceMs: this.#nowMs(),
       deliveredTo: [],
       sentTo: undefined,
+      hasLeftPublisher: false,
       diedWithPublisher: false,
       mayBeQueued: false,
     });
@@ -111,15 +124,19 @@ export class GroupChecker {
     }
   }
 
+  #listSent(from: string, to: string): readonly GroupEvent[] {
+    return [...this.#events.values()].filter(({ generation, sentTo }) => generation === from && sentTo === to);
+  }
+
   /** Lists the events of `from` that may still be in flight to `to`, or in its queue. */
   #listPending(from: string, to: string): readonly GroupEvent[] {
-    const events = [...this.#events.values()].filter(
-      ({ generation: life, sentTo: promisedTo }) => life === from && promisedTo === to,
-    );
+    const events = this.#listSent(from, to);
     const lastDelivered = events.findLastIndex(({ deliveredTo: gotBy }) => gotBy.includes(to));
     return events
       .slice(lastDelivered + 1)
-      .filter(({ deliveredTo: gotBy, atMs }) => gotBy.length === 0 && this.#nowMs() - atMs <= waitMaxMs);
+      .filter(
+        ({ deliveredTo: gotBy, waitingSinceMs }) => gotBy.length === 0 && this.#nowMs() - waitingSinceMs <= waitMaxMs,
+      );
   }
 
   #checkReceiver(to: string, missing: readonly GroupEvent[], reportedLosses: ReportedLosses): void {
@@ -146,14 +163,17 @@ export class GroupChecker {
 
 interface GroupEvent {
   readonly generation: string;
-  readonly atMs: number;
+  /** The time of the publish, or the last time at which the event was seen waiting for a link. */
+  waitingSinceMs: number;
   readonly deliveredTo: string[];
   /** Process of the member that the publish receipt chose, if any. */
   sentTo: string | undefined;
+  /** True once the publisher has had nothing in flight to `sentTo`, so that it no longer holds the event. */
+  hasLeftPublisher: boolean;
   diedWithPublisher: boolean;
   /** True if the event may have been in its member's queue when that process was killed. */
   mayBeQueued: boolean;
 }
 
-/** Upper bound on the time that an event waits for a link or in a queue in these scenarios. */
+/** Upper bound on the time that an event spends on a working link and in a queue in these scenarios. */
 const waitMaxMs = 30_000;

@@ -9,6 +9,7 @@ const fixedSeeds: Readonly<Record<number, string>> = {
   275: 'a node was confirmed with its first copy, while another copy was on its way',
   778: 'the checker took three stalls of one machine for a request that settled late',
   3787: 'the checker expected a publisher that had died to tell what died with it',
+  31000486: 'the checker forgot the events that an isolated publisher had held for over 30 s',
 };
 
 describe('testing/scenarios/bus/event-scenario', function eventRuns() {

@@ -2,6 +2,9 @@ import type { BusEvent } from '../../../../src/cluster/bus/api.js';
 import { type CheckedMember, GroupChecker } from '../../../../src/testing/scenarios/bus/group-checker.js';
 import { itAccepts, itRefuses } from '../../checker-cases.js';
 
+const linkDown = { linked: false, inFlight: 1 };
+const linkIdle = { linked: true, inFlight: 0 };
+
 describe('testing/scenarios/bus/group-checker', () => {
   itAccepts('an event that one member got', () =>
     judge(['a@1'], (group) => group.recordDelivery(member(), event('a@1'))),
@@ -53,6 +56,37 @@ describe('testing/scenarios/bus/group-checker', () => {
         die(group);
       }),
     );
+    itAccepts(`the loss of an event that waited long for a link before the death of its ${whose}`, () =>
+      judge(['a@1'], (group, clock) => {
+        clock.nowMs = 31_000;
+        group.recordLink('a@1', 'b@1', linkDown);
+        die(group);
+      }),
+    );
+    for (const [when, from, to, link] of [
+      ['its link was up', 'a@1', 'b@1', { linked: true, inFlight: 1 }],
+      ['the link of another publisher was down', 'c@1', 'b@1', linkDown],
+      ['the link to another member was down', 'a@1', 'c@1', linkDown],
+    ] as const) {
+      itRefuses(`a loss long before the death of its ${whose}, while ${when}`, /lacks 1/, () =>
+        judge(['a@1'], (group, clock) => {
+          clock.nowMs = 31_000;
+          group.recordLink(from, to, link);
+          die(group);
+        }),
+      );
+    }
+    itRefuses(
+      `the loss of an acknowledged event long before a partition and the death of its ${whose}`,
+      /lacks 1/,
+      () =>
+        judge(['a@1'], (group, clock) => {
+          group.recordLink('a@1', 'b@1', linkIdle);
+          clock.nowMs = 31_000;
+          group.recordLink('a@1', 'b@1', linkDown);
+          die(group);
+        }),
+    );
     itRefuses(`a loss that a later event has passed before the death of its ${whose}`, /lacks 1/, () =>
       judge(['a@1', 'a@1'], (group) => {
         group.recordDelivery(member(), event('a@1', 1));
@@ -60,6 +94,18 @@ describe('testing/scenarios/bus/group-checker', () => {
       }),
     );
   }
+  itRefuses('the loss of an acknowledged event just before the death of its publisher', /lacks 1/, () =>
+    judge(['a@1'], (group) => {
+      group.recordLink('a@1', 'b@1', linkIdle);
+      group.publisherDied('a@1', 'b@1', 1);
+    }),
+  );
+  itAccepts('the loss of an acknowledged event in the queue of a killed member', () =>
+    judge(['a@1'], (group) => {
+      group.recordLink('a@1', 'b@1', linkIdle);
+      kill(group, 'b@1', 1);
+    }),
+  );
   itRefuses('a loss after the death of its member', /lacks 1/, () =>
     judge([], (group) => {
       kill(group, 'b@1', 1);
