@@ -21,3 +21,9 @@ export function nodeToCandidate(member: RouteMember): Candidate {
 export function laneToCandidate({ key, order, inFlight, hasCapacity, progress }: RouteLane): Candidate {
   return { name: key, epoch: 0, order, local: true, members: 1, inFlight, isFull: !hasCapacity, progress };
 }
+
+/** Finds the entry of a node among the members or winners of a group. A loop needs no closure for each event. */
+export function findByNode<T extends { readonly node: string }>(entries: readonly T[], node: string): T | undefined {
+  for (const entry of entries) if (entry.node === node) return entry;
+  return undefined;
+}

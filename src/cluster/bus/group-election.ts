@@ -7,19 +7,20 @@
  * them too.
  */
 import type { Clock } from '../../base/clock.js';
+import { appendItem, noItems } from '../../base/collections/append-item.js';
 import type { NodeId } from '../../base/ids.js';
 import { receivingGroupsMax } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import { findBusTenant } from '../../base/tenant-names.js';
 import { chooseCandidate, isFreeStrategy, legacyNameOf, type Candidate } from './machine/group.js';
 import type { PublishOptions } from './api.js';
-import { laneToCandidate, nodeToCandidate } from './candidate.js';
+import { findByNode, laneToCandidate, nodeToCandidate } from './candidate.js';
 import type { Recipients, RecipientGroup } from './delivery-plan.js';
 import { canRead, findEventVersion } from './event-version.js';
 import type { ExplainedGroup } from './explain.js';
 import { isFull, type LocalDelivery } from './local-delivery.js';
 import { findLatestProgress } from './member-progress.js';
-import type { LaneWinner, NodeWinner, Outlet, Route, RouteGroup, Winners } from './outlet.js';
+import type { LaneWinner, NodeWinner, Outlet, Route, RouteGroup, RouteMember, Winners } from './outlet.js';
 import type { Subscriber } from './subscriber.js';
 import { tenantTurnsOf } from './tenant-turns.js';
 
@@ -151,14 +152,25 @@ export class GroupElection {
   #chooseNode(
     localGroup: RecipientGroup | undefined,
     remoteGroup: RouteGroup | undefined,
+    criteria: Criteria,
+  ): string | undefined {
+    if (remoteGroup === undefined) return localGroup === undefined ? undefined : this.#deps.self.name;
+    // A single node leaves nothing to compare, so its load is not read.
+    const sole = localGroup === undefined && remoteGroup.nodes.length === 1 ? remoteGroup.nodes[0] : undefined;
+    if (sole !== undefined) return isAvailable(sole, criteria.excludedNodes) ? sole.node : undefined;
+    return this.#chooseByStrategy(localGroup, remoteGroup, criteria);
+  }
+
+  #chooseByStrategy(
+    localGroup: RecipientGroup | undefined,
+    remoteGroup: RouteGroup,
     { key, version, excludedNodes }: Criteria,
   ): string | undefined {
     const { self, random } = this.#deps;
-    if (remoteGroup === undefined) return localGroup === undefined ? undefined : self.name;
     const { strategy } = localGroup ?? remoteGroup;
     let candidates: Candidate[] = localGroup === undefined ? [] : [localGroupToCandidate(localGroup, self)];
     for (const member of remoteGroup.nodes) {
-      if (member.usable && excludedNodes?.has(member.node) !== true) candidates.push(nodeToCandidate(member));
+      if (isAvailable(member, excludedNodes)) candidates.push(nodeToCandidate(member));
     }
     // The members of a stopping node are chosen only if no other node has one.
     if (candidates.length > 1 && localGroup?.members.every(isLeaving) === true) candidates.shift();
@@ -171,7 +183,7 @@ export class GroupElection {
 
   /** Returns the lane of the `block` member that gets the event, or `undefined` if the node chooses the member itself. */
   #chooseLane(group: RouteGroup, node: string, key: string): string | undefined {
-    const lanes = group.nodes.find((member) => member.node === node)?.lanes;
+    const lanes = findByNode(group.nodes, node)?.lanes;
     if (lanes === undefined || lanes.length === 0) return undefined;
     const candidates = lanes.map(laneToCandidate);
     return candidates[chooseCandidate(group.strategy, candidates, key, this.#deps.random)]?.name;
@@ -202,7 +214,7 @@ interface Criteria {
 
 interface MutableWinners extends Winners {
   byNode: MutableNodeWinner[];
-  readonly byLane: LaneWinner[];
+  byLane: LaneWinner[];
 }
 
 interface MutableNodeWinner extends NodeWinner {
@@ -212,27 +224,25 @@ interface MutableNodeWinner extends NodeWinner {
 
 /** Collects the chosen members of one event. */
 class Choices implements ChosenMembers {
-  readonly local: Subscriber[] = [];
+  local: Subscriber[] = noItems;
   remote: MutableWinners | undefined;
   groups = 0;
   dropped = 0;
 
   addLocal(member: Subscriber | undefined): void {
     this.groups += 1;
-    if (member !== undefined) this.local.push(member);
+    if (member !== undefined) this.local = appendItem(this.local, member);
   }
 
   addRemote({ name, strategy }: RouteGroup, node: string, lane: string | undefined): void {
-    const remote = (this.remote ??= { byNode: [], byLane: [] });
+    const remote = (this.remote ??= { byNode: noItems, byLane: noItems });
     const isCounted = strategy === 'least-pending';
-    const winner = remote.byNode.find((one) => one.node === node);
+    const winner = findByNode(remote.byNode, node);
     if (lane !== undefined) {
-      remote.byLane.push({ node, lane, group: name, isCounted });
+      remote.byLane = appendItem(remote.byLane, { node, lane, group: name, isCounted });
     } else if (winner === undefined) {
       const added = { node, groups: [name], countedGroups: isCounted ? [name] : undefined };
-      // Most events go to one node, and a push onto an empty array would allocate room for seventeen.
-      if (remote.byNode.length === 0) remote.byNode = [added];
-      else remote.byNode.push(added);
+      remote.byNode = appendItem(remote.byNode, added);
     } else if (winner.groups.length < receivingGroupsMax) {
       winner.groups.push(name);
       if (isCounted) (winner.countedGroups ??= []).push(name);
@@ -269,9 +279,13 @@ function preferVersion(
   remoteGroup: RouteGroup,
 ): Candidate[] {
   const upToDate = candidates.filter(({ name, local }) =>
-    canRead((local ? localGroup : remoteGroup.nodes.find(({ node }) => node === name))?.version, version),
+    canRead((local ? localGroup : findByNode(remoteGroup.nodes, name))?.version, version),
   );
   return upToDate.length > 0 ? upToDate : candidates;
+}
+
+function isAvailable(member: RouteMember, excludedNodes: ReadonlySet<string> | undefined): boolean {
+  return member.usable && excludedNodes?.has(member.node) !== true;
 }
 
 function isLeaving(member: Subscriber): boolean {
@@ -283,7 +297,10 @@ const groupIndexes = new WeakMap<object, ReadonlyMap<string, number>>();
 
 /** Uses an index for long lists, because a linear search for each group would take quadratic time. */
 function findGroup<Group extends { readonly name: string }>(groups: readonly Group[], name: string): Group | undefined {
-  if (groups.length < 16) return groups.find((group) => group.name === name);
+  if (groups.length < 16) {
+    for (const group of groups) if (group.name === name) return group;
+    return undefined;
+  }
   let indexByName = groupIndexes.get(groups);
   if (indexByName === undefined) {
     groupIndexes.set(groups, (indexByName = new Map(groups.map((group, at) => [group.name, at]))));

@@ -1,6 +1,7 @@
 import { ignoringSink } from '../../link/machine/ignoring-sink.js';
 import { emptyBytes } from '../../../base/bytes.js';
 import type { Clock } from '../../../base/clock.js';
+import { appendItem, noItems } from '../../../base/collections/append-item.js';
 import { ClusterError } from '../../../base/errors.js';
 import { WarningLog } from '../../../base/warning-log.js';
 import type { NodeId } from '../../../base/ids.js';
@@ -15,6 +16,7 @@ import type { Metrics } from '../../../io/metrics/api.js';
 import type { SharedTable, Tables } from '../../table/api.js';
 import type { BusCore } from '../bus-core.js';
 import { BusMetrics } from '../bus-metrics.js';
+import { findByNode } from '../candidate.js';
 import type { ResolvedClusterBusOptions } from '../options.js';
 import { Deliverer } from './deliverer.js';
 import { EventEncoder, releaseEncoded } from '../lanes/event-encoder.js';
@@ -203,8 +205,8 @@ export class ClusterOutlet implements Outlet {
   send(message: Outgoing): SendResult {
     const { route, bypassed } = message;
     // Without a route, the event goes only to `message.winners`, the nodes that were chosen for groups.
-    const { peers, lanes } = route === undefined ? emptyRoute : withoutBypassed(this.#asRoute(route), bypassed);
-    if (peers.length === 0 && lanes.length === 0 && message.winners === undefined) return nothingSent;
+    const receivers = route === undefined ? emptyRoute : withoutBypassed(this.#asRoute(route), bypassed);
+    if (receivers.peers.length + receivers.lanes.length === 0 && message.winners === undefined) return nothingSent;
     let event: OutEvent | undefined;
     try {
       // If a peer runs an older release that cannot read the current encoding, the event is also encoded in the older,
@@ -213,7 +215,7 @@ export class ClusterOutlet implements Outlet {
     } catch (error) {
       this.#onUnsendable(message.topic, error);
     }
-    const result = this.#sendToLanes({ peers, lanes }, event, message);
+    const result = this.#sendToLanes(receivers, event, message);
     if (event !== undefined) releaseEncoded(event);
     return result;
   }
@@ -255,7 +257,7 @@ export class ClusterOutlet implements Outlet {
   ): SendResult {
     const tally = new SendTally();
     const { byNode, byLane } = message.winners ?? noWinners;
-    for (const peer of peers) this.#offerShared(peer, event, findWinner(byNode, peer), tally);
+    for (const peer of peers) this.#offerShared(peer, event, findByNode(byNode, peer.id.name), tally);
     for (const winner of byNode) {
       const peer = this.#peers.find(winner.node);
       if (peer !== undefined && !peers.includes(peer)) this.#offerShared(peer, event, winner, tally);
@@ -272,9 +274,9 @@ export class ClusterOutlet implements Outlet {
       if (isAccepted && isCounted) ownLane?.countPending(group);
       tally.count(copyOf(peer, chosenGroups), isAccepted);
     }
-    this.#metrics.sent.add(tally.sent);
-    this.#metrics.refused.add(tally.refusals);
-    return tally.result();
+    this.#metrics.sent.add(tally.accepted.length);
+    this.#metrics.refused.add(tally.dropped);
+    return tally;
   }
 
   findResponders(topic: string): readonly RemoteResponder[] {
@@ -575,31 +577,23 @@ function encodingFor(peer: Peer, event: OutEvent): OutEvent {
 }
 
 /** Counts the accepted and refused copies of one event; a node may get several. */
-class SendTally {
-  readonly #accepted: EventCopy[] = [];
-  readonly #refused: EventCopy[] = [];
+class SendTally implements SendResult {
+  accepted: EventCopy[] = noItems;
+  refused: EventCopy[] = noItems;
 
-  get sent(): number {
-    return this.#accepted.length;
+  get nodes(): number {
+    const { accepted } = this;
+    return accepted.length < 2 ? accepted.length : new Set(accepted.map(({ node }) => node)).size;
   }
 
-  get refusals(): number {
-    return this.#refused.length;
+  get dropped(): number {
+    return this.refused.length;
   }
 
   count(copy: EventCopy, isAccepted: boolean): void {
-    (isAccepted ? this.#accepted : this.#refused).push(copy);
+    if (isAccepted) this.accepted = appendItem(this.accepted, copy);
+    else this.refused = appendItem(this.refused, copy);
   }
-
-  result(): SendResult {
-    const nodes = this.sent < 2 ? this.sent : new Set(this.#accepted.map(({ node }) => node)).size;
-    return { nodes, dropped: this.refusals, accepted: this.#accepted, refused: this.#refused };
-  }
-}
-
-function findWinner(winners: readonly NodeWinner[], peer: Peer): NodeWinner | undefined {
-  for (const winner of winners) if (winner.node === peer.id.name) return winner;
-  return undefined;
 }
 
 const noWinners: Winners = { byNode: [], byLane: [] };

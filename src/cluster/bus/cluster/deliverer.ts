@@ -1,4 +1,5 @@
 import { after, type Clock } from '../../../base/clock.js';
+import { appendItem, noItems } from '../../../base/collections/append-item.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Sliced } from '../../../base/time/slices.js';
 import { parsePattern } from '../../../base/topic.js';
@@ -133,12 +134,12 @@ export class Deliverer {
   /** Chooses one local member of each group for which the publisher has chosen this node. */
   #chooseMembers(recipients: Recipients | undefined, { won, head, topic }: ReceivedEvent): readonly Subscriber[] {
     if (recipients === undefined || won.length === 0) return noSubscribers;
-    const chosen: Subscriber[] = [];
+    let chosen: Subscriber[] = noItems;
     const names = won.length === 1 ? undefined : new Set(won);
     for (const group of recipients.groups) {
       if (!(names?.has(group.name) ?? group.name === won[0])) continue;
       const member = this.#core.delivery.chooseMember(group, head.key ?? topic);
-      if (member !== undefined) chosen.push(member);
+      if (member !== undefined) chosen = appendItem(chosen, member);
     }
     return chosen;
   }

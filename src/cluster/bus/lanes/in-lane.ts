@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter, emptyBytes } from '../../../base/bytes.js';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { appendItem, noItems } from '../../../base/collections/append-item.js';
 import { receivingGroupsMax, topicLengthMax } from '../../../base/limits.js';
 import { RepeatedStringReader } from '../../../base/repeated-string-reader.js';
 import { findBusTenant } from '../../../base/tenant-names.js';
@@ -602,8 +603,10 @@ function hasInlineTopic(head: EventHead): boolean {
 function readChosenGroups(reader: ByteReader, bytes: Uint8Array, names: RepeatedStringReader): readonly string[] {
   const count = reader.varint();
   if (count > receivingGroupsMax) reader.fail();
-  const groups: string[] = [];
-  for (let index = 0; index < count && reader.ok; index += 1) groups.push(names.read(reader, bytes, groupNameBytesMax));
+  let groups: string[] = noItems;
+  for (let index = 0; index < count && reader.ok; index += 1) {
+    groups = appendItem(groups, names.read(reader, bytes, groupNameBytesMax));
+  }
   return groups;
 }
 
