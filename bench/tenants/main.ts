@@ -28,7 +28,8 @@ const turnMsMax = 100;
 const ruleCount = 150;
 const cases = ['alone', 'flood with a quota', 'flood without a quota'] as const;
 
-const [role, url = '', neighbourData] = process.argv.slice(2).filter((word) => word !== '--smoke');
+/** The last word is the data directory of a neighbour, or the mark with which a sender tags its messages. */
+const [role, url = '', setting] = process.argv.slice(2).filter((word) => word !== '--smoke');
 let watch: { readonly delays: IntervalHistogram; readonly turn: LongestTurn } | undefined;
 // A child must not outlive a bench that has failed.
 process.on('disconnect', () => process.exit());
@@ -93,21 +94,26 @@ async function startBroker(node: ClusterNode, qos: 0 | 1): Promise<string> {
 }
 
 async function measureFloods(node: ClusterNode, at: string): Promise<Figures> {
-  let flooded = 0;
-  const counting = node.bus.subscribe('/$tenant/loud/mqtt/**', () => void (flooded += 1));
+  // Messages of an earlier flood can still arrive. They must not pass for those of the current one, so each flood has its mark.
+  let [flooded, marked, mark] = [0, 0, 0];
+  const counting = node.bus.subscribe('/$tenant/loud/mqtt/**', ({ value }) => {
+    flooded += 1;
+    if (value instanceof Uint8Array && value[0] === mark) marked += 1;
+  });
   const samples: { name: string; p99Ms: number; floodPerSecond: number }[] = [];
   for (const name of Array.from({ length: rounds }, () => cases).flat()) {
     const text = toDocuments(name === 'flood with a quota' ? { messagesPerSecondMax: quota } : {});
     await node.resources.wait((await node.resources.apply([{ file: 'bench', text }])).revision);
-    const loud = name === 'alone' ? undefined : start('flood', at);
+    mark += 1;
+    const loud = name === 'alone' ? undefined : start('flood', at, String(mark));
     if (loud !== undefined) await once(loud, 'message');
     const quiet = start('probe', at);
     await once(quiet, 'message');
-    flooded = 0;
+    [flooded, marked] = [0, 0];
     const [p99Ms] = await once(quiet, 'message');
     samples.push({ name, p99Ms: Number(p99Ms), floodPerSecond: (flooded * 1000) / phaseMs });
-    if (loud !== undefined) await extendSmokePhase('the flood', () => flooded > 0);
-    assert.equal(flooded > 0, loud !== undefined);
+    if (loud !== undefined) await extendSmokePhase('the flood', () => marked > 0);
+    assert.ok(loud === undefined ? flooded === 0 : marked > 0, `${name}: ${flooded} messages, ${marked} of this case`);
     loud?.kill();
     // What the flood has left in the sockets must not reach the next case.
     for (const index of [0, 1, 2, 3]) await node.rpc.invoke('scalebus.mqtt', 'kick', `tenant--loud.c${index}`);
@@ -141,8 +147,11 @@ async function measureRules(node: ClusterNode, at: string, qos: 0 | 1, data: str
   await node.resources.wait((await node.resources.apply([{ file: 'bench', text }])).revision);
   const other = start('neighbour', node.address, ...(qos === 0 ? [] : [data]));
   const [there] = await once(other, 'message');
-  let outputs = 0;
-  node.bus.subscribe('/$tenant/loud/out/0', () => void (outputs += 1));
+  // The rules can still work off the messages of an earlier case. So each case sends its own temperature, and only its outputs count.
+  let [outputs, temperature] = [0, 20];
+  node.bus.subscribe('/$tenant/loud/out/0', ({ value }) => {
+    if (typeof value === 'object' && value !== null && 't' in value && value.t === temperature) outputs += 1;
+  });
   const rows = [];
   const level = qos === 0 ? '' : ' at QoS 1';
   for (const [name, sendsAt] of [
@@ -150,7 +159,9 @@ async function measureRules(node: ClusterNode, at: string, qos: 0 | 1, data: str
     [`${ruleCount} rules on another node${level}`, String(there)],
     [`${ruleCount} rules on the same node${level}`, at],
   ] as const) {
-    const [loud, quiet] = [sendsAt === undefined ? undefined : start(sender, sendsAt), start('probe', at)];
+    temperature += 1;
+    const loud = sendsAt === undefined ? undefined : start(sender, sendsAt, String(temperature));
+    const quiet = start('probe', at);
     await askTurns(other);
     takeTurns();
     outputs = 0;
@@ -159,7 +170,7 @@ async function measureRules(node: ClusterNode, at: string, qos: 0 | 1, data: str
     if (loud !== undefined) await extendSmokePhase(`an output of ${name}`, () => outputs > 0);
     const [own, others] = [takeTurns(), await askTurns(other)];
     const turns = { turnMs: Math.max(own.turnMs, others.turnMs), turnCpuMs: Math.max(own.turnCpuMs, others.turnCpuMs) };
-    assert.equal(outputs > 0, loud !== undefined);
+    assert.equal(outputs > 0, loud !== undefined, `${name}: ${outputs} outputs`);
     rows.push({ name, p99Ms: Number(Number(p99Ms).toFixed(2)), ...turns });
     loud?.kill();
     await node.rpc.invoke('scalebus.mqtt', 'kick', 'tenant--loud.c0');
@@ -275,10 +286,10 @@ async function askTurns(child: ChildProcess): Promise<Turns> {
 
 /** A second node with a broker. It answers each message with its longest turn since the one before. */
 async function neighbour(): Promise<void> {
-  const replication = neighbourData === undefined ? {} : ({ data: neighbourData, copies: 2 } as const);
+  const replication = setting === undefined ? {} : ({ data: setting, copies: 2 } as const);
   const node = createNode({ name: 'neighbour', port: 0, seeds: [url], logger: false, ...replication });
   await node.start();
-  const at = await startBroker(node, neighbourData === undefined ? 0 : 1);
+  const at = await startBroker(node, setting === undefined ? 0 : 1);
   await pause(phaseMs);
   process.on('message', () => process.send?.(takeTurns()));
   process.send?.(at);
@@ -288,14 +299,14 @@ async function neighbour(): Promise<void> {
 async function feed(): Promise<void> {
   const client = await connect('loud', 'c0');
   setInterval(() => {
-    for (let left = quota / 10; left > 0; left -= 1) client.publish('in', '{"temperature":20}');
+    for (let left = quota / 10; left > 0; left -= 1) client.publish('in', `{"temperature":${setting}}`);
   }, 100);
 }
 
 /** A device that keeps as many reports open as the broker allows by default. The first ones wait for the directory. */
 async function report(): Promise<void> {
   const client = await connect('loud', 'c0');
-  const send = (): void => void client.publish('boiler/b1/report', '{"temperature":20}', { qos: 1 }, send);
+  const send = (): void => void client.publish('boiler/b1/report', `{"temperature":${setting}}`, { qos: 1 }, send);
   for (let left = 64; left > 0; left -= 1) send();
 }
 
@@ -325,7 +336,11 @@ function connect(tenant: string, clientId: string, reconnectPeriod = 0): Promise
 /** Four connections write as fast as the broker reads. */
 async function flood(): Promise<void> {
   const clients = await Promise.all([0, 1, 2, 3].map((index) => connect('loud', `c${index}`)));
-  const one = Buffer.concat([Buffer.from([0x30, 108, 0, 6]), Buffer.from('room/1'), Buffer.alloc(100)]);
+  const one = Buffer.concat([
+    Buffer.from([0x30, 108, 0, 6]),
+    Buffer.from('room/1'),
+    Buffer.alloc(100, Number(setting)),
+  ]);
   const burst = Buffer.concat(Array.from({ length: 500 }, () => one));
   for (const { stream } of clients) {
     const write = (): void => void stream.write(burst, () => setImmediate(write));
