@@ -23,9 +23,15 @@ export const sizedFleets: readonly Fleet[] = [
   { title: 'sizing: 10000 devices every 10 s', devices: 10_000, intervalSeconds: 10 },
 ];
 
+const toLingerCase = (lingerMaxMs: number): string => `10000 devices every 60 s, lingerMax ${lingerMaxMs}`;
+
+/** The short linger that the README shows. */
+export const shortLingerMs = 10;
+export const shortLingerCase = toLingerCase(shortLingerMs);
+
 /** The ordinary fleet with a fast acknowledgement, which is the fair case beside a broker that never waits for a batch. */
-const shortLingerFleets: readonly Fleet[] = [0, 10].map((lingerMaxMs) => ({
-  title: `10000 devices every 60 s, lingerMax ${lingerMaxMs}`,
+const shortLingerFleets: readonly Fleet[] = [0, shortLingerMs].map((lingerMaxMs) => ({
+  title: toLingerCase(lingerMaxMs),
   devices: 10_000,
   intervalSeconds: 60,
   lingerMaxMs,
@@ -33,6 +39,24 @@ const shortLingerFleets: readonly Fleet[] = [0, 10].map((lingerMaxMs) => ({
 
 /** All cases with one long round. */
 export const allFleets: readonly Fleet[] = [...sizedFleets, ...shortLingerFleets];
+
+/** The names of the cases of `storms`. */
+export function toStormCase(
+  {
+    count,
+    tls,
+    lingerMaxMs,
+  }: { readonly count: number; readonly tls: boolean; readonly lingerMaxMs?: number | undefined },
+  phase: string,
+): string {
+  const linger = lingerMaxMs === undefined ? '' : `, lingerMax ${lingerMaxMs}`;
+  return `${count} devices${tls ? ' with TLS' : ''}${linger}: ${phase}`;
+}
+
+export const stormCase = toStormCase({ count: 10_000, tls: false }, 'blackout');
+
+/** The cases of `jobs` that have peers. */
+export const jobCases = { batches: 'batches of 500, concurrency 200', single: 'single starts, concurrency 8' } as const;
 
 export const highestCase = 'highest rate of 3000 devices';
 export const idleCase = 'idle with 1000 devices';

@@ -30,7 +30,7 @@ const membershipMain = 'bench/membership/main.ts';
 export const others: readonly Other[] = [
   {
     name: headlineName,
-    summary: 'the default: the figures of the README, and calls and events beside other systems, in about 22 minutes',
+    summary: 'the default: the figures of the README, in about 35 minutes; --case chooses among its parts',
     smoke: false,
     ownArguments: false,
     run: runHeadline,
@@ -124,7 +124,7 @@ export const others: readonly Other[] = [
   {
     name: 'fleet',
     summary:
-      'real nodes update 10,000 MQTT devices, face their reconnect storms, and take the reports of 100,000 while one node is killed and wiped',
+      'real nodes update 10,000 MQTT devices, and take the reports of 100,000 while one node is killed and wiped; --storm runs the reconnect storms',
     smoke: false,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/fleet/main.ts', args),

@@ -7,6 +7,12 @@ export const profilingTools: readonly string[] = [
   'objects',
   'gateway',
   'work',
+  'log',
+  'local',
+  'interest',
+  'devices',
+  'device-directory',
+  'wanted-state',
 ];
 
 /** Splits a list into benchmarks and profiling tools, and keeps its order. */

@@ -1,6 +1,6 @@
 /** The sections of the page, in order, with what measures each. */
 import { benches } from './catalogue.js';
-import { tradeText } from './harness/comparison.js';
+import { measureStorms } from './fleet/storm/suite.js';
 import type { Outcome } from './harness/lines.js';
 import { measureProgram } from './harness/program-lines.js';
 import { runBench } from './harness/run.js';
@@ -48,7 +48,15 @@ export const suites: readonly Suite[] = [
     ...suite('plant', [140, 7], (options) =>
       runPlantBench({ ...options, seconds: Math.max(options.seconds, plantSecondsMin) }),
     ),
-    note: `An acknowledgement [means something different in each system](../docs/internals/plant.md), and the highest rates of mosquitto and the stack are "at least", because their clients limit them too. [The method](METHOD.md#writing-the-page) names any run that was repeated. ${tradeText}`,
+    note: 'An acknowledgement [means something different in each system](../docs/internals/plant.md), and the highest rates of mosquitto and the stack are "at least", because their clients limit them too. The p99 is the wait for an acknowledgement. With replicas, reports from slow senders wait up to `lingerMax` (200 ms by default) for a larger batch, which saves CPU time.',
+  },
+  {
+    name: 'storms',
+    summary: '10,000 MQTT devices connect at once, and again after all three nodes are killed, beside RabbitMQ',
+    note: '[The method](METHOD.md#reconnect-storms) says what each system does and guarantees. A system without `served s` did not serve the fleet within the limit.',
+    minutes: 5,
+    shortMinutes: 0,
+    measure: measureStorms,
   },
   suite('copies', [2.5, 2.5]),
   suite('rpc', [18, 2.5]),
@@ -86,7 +94,7 @@ export const suites: readonly Suite[] = [
   program('files', [1]),
   program('rollouts', [1]),
   program('work', [2]),
-  program('fleet', [19]),
+  program('fleet', [13]),
   program('device-directory', [2], 'bench/devices/directory.ts'),
   program('wanted-state', [3], 'bench/devices/wanted.ts'),
   {

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- fleet [COUNT]`: the reports, the updates, and the reconnect storms. `--reports`, `--updates` or `--storm` runs only that
- * part, and so does a flag that only one part has.
+ * `npm run bench -- fleet [COUNT]`: the reports and the updates. `--reports` or `--updates` runs only that part, and so does a flag that only
+ * one part has. `--storm` or one of its flags runs the reconnect storms instead, which have their own section on the page.
  */
 import { hasStormFlag } from './storm/storm-options.js';
 import { runStorm } from './storm/run-storm.js';
@@ -12,7 +12,4 @@ else {
   const hasUpdates = !words.some((word) => /^--(?:reports|partitions)/.test(word));
   if (hasReports) await import('./reports.js');
   if (hasUpdates) await import('./updates.js');
-  // The other parts ignore flags that they do not know.
-  const common = words.filter((word) => /^(?:[^-].*|--json|--smoke)$/.test(word));
-  if (hasReports && hasUpdates) process.exitCode = await runStorm(common);
 }

@@ -8,6 +8,7 @@ import { allFleets, highestCase, idleCase } from '../goals.js';
 import { budgetSpent, isLine, type Line, type Machine, wholeBench } from './lines.js';
 import { rootDir } from './paths.js';
 import { roundsMin } from './schedule.js';
+import { comparisons } from './speed-table.js';
 
 /** Where the lines are, by their path from the folder `bench`. */
 export const pageFile = 'page.jsonl';
@@ -114,6 +115,7 @@ function isFull(run: readonly Line[], known: readonly Line[]): boolean {
 /** These cases have one round, whatever `--rounds` says. The history is written only once, too. */
 function hasOneRound(line: Line): boolean {
   const names = [highestCase, idleCase, ...allFleets.map(({ title }) => title)];
+  if (line.bench === 'storms') return true;
   return names.includes(line.case) || (line.kind === 'figure' && line.figures?.['bytes for a reading'] !== undefined);
 }
 
@@ -126,13 +128,16 @@ function absentFrom(run: readonly Line[], known: readonly Line[]): string {
       line.kind === 'goal' || (line.kind === 'skipped' && line.why === budgetSpent) ? [] : [line.peer],
     ),
   );
+  // The fleets of a headline run take no turns, so they are recognized by the peer that the README needs.
+  const { rival = '' } = comparisons.find((one) => run.some((line) => caseOf(line) === caseOf(one))) ?? {};
+  if (run.some((line) => line.kind === 'figure' && line.peer === rival && hasOneRound(line))) return '';
   const gone = known.flatMap((line) =>
     (line.kind === 'figure' || line.kind === 'failed') && !tried.has(line.peer) ? [line.peer] : [],
   );
   return gone.length === 0 ? '' : `without ${gone.join(', ')}`;
 }
 
-function caseOf(line: Line): string {
+function caseOf(line: Pick<Line, 'bench' | 'case'>): string {
   return `${line.bench}\n${line.case}`;
 }
 

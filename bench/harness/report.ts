@@ -5,8 +5,8 @@ import type { Entry } from '../contender.js';
 import { goals as mainGoals } from '../goals.js';
 import { splitTools } from '../profiling-tools.js';
 import { rootDir } from './paths.js';
-import { chartPath, comparisonChart, comparisonText, ordinaryText, tradeText } from './comparison.js';
-import { digestText, withDigest } from './digest.js';
+import { chartPath, comparisonChart, comparisonText, glanceText } from './comparison.js';
+import { withDigest } from './digest.js';
 import type { FigureLine, GoalLine, Line } from './lines.js';
 import { groupLines, pageFile, pageText } from './page.js';
 import { sizingPath, sizingText } from './sizing.js';
@@ -64,17 +64,14 @@ function overviewText({ lines, benches }: ReportInput): string {
   const parts = [
     '# Benchmarks',
     writtenMark,
-    '`npm run bench` measures the headline figures in about 22 minutes. [The method](METHOD.md) says how, and [the results](RESULTS.md) have every contender, the noise, and the goals that are met or missed.',
-    commitText(lines, benches),
+    '`npm run bench` measures the headline figures. [The method](METHOD.md) says how, and [the results](RESULTS.md) have every contender, the noise, and the goals that are met or missed.',
+    commitText(lines, benchmarks),
     '## At a glance',
-    `![The rates of calls, events and replicated writes](${chartPath})`,
-    digestText(lines),
-    ordinaryText(lines),
-    tradeText,
+    glanceText(lines),
     '## All benchmarks',
     '`npm run bench -- all --suites NAME` measures one of these, and rewrites the pages.',
     markdown(['name', 'what it measures', 'cases with figures'], rows, 2),
-    '[Membership](membership/README.md), [failover times](../docs/internals/fault-tests.md#times) and [reconnect storms](../docs/internals/plant.md#reconnect-storms) have pages of their own.',
+    '[Membership](membership/README.md) and [failover times](../docs/internals/fault-tests.md#times) have pages of their own.',
     '## Profiling tools',
     'These show where the time or the memory of one feature goes. A release publishes no figures for them, and they are not among the goals of the results. `npm run bench -- NAME` runs one.',
     markdown(
@@ -148,7 +145,7 @@ function head(): string {
     writtenMark,
     '',
     'This page has the current figures of scalebus, of the bare sockets of Node.js (`limit`) and of other systems: one run of each case, with its machine and commit.',
-    '[The overview](README.md) has the headlines and lists the benchmarks that have no current figures, and [the method](METHOD.md) says how they are measured. `npm run bench -- all` measures and writes the whole page.',
+    '[The overview](README.md) lists the benchmarks that have no current figures, and [the method](METHOD.md) says how they are measured. `npm run bench -- all` measures and writes the whole page.',
     '',
     '- Compare only within a case. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
     '- The column `±%` is the spread of the rounds. The ratios of the headline cases have tables with confidence intervals.',

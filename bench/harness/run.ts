@@ -7,7 +7,7 @@ import { type BenchOptions, describeMethod, isKept } from '../options.js';
 import { type Payload, payloadText } from '../payload.js';
 import type { Agent, Crew } from './agents.js';
 import type { BrokerCost } from './broker.js';
-import { headlinesOf } from './digest.js';
+import { headlinesOf } from './comparison.js';
 import {
   budgetSpent,
   describeMachine,

@@ -29,8 +29,8 @@ export function sizingText(lines: readonly Line[]): string {
     measured.map(({ line }) => `${line.cpu} with ${line.cores} cores, Node.js ${line.node}, commit ${line.commit}`),
   );
   return [
-    '| devices | report interval | reports per second | busy cores per node | memory per node | 30 days of history per node | CPU and memory |',
-    '| ---: | ---: | ---: | ---: | ---: | ---: | --- |',
+    '| devices | report interval | reports per second | busy cores per node | p99 of the acknowledgement | memory per node | 30 days of history per node | CPU and memory |',
+    '| ---: | ---: | ---: | ---: | ---: | ---: | ---: | --- |',
     ...measured.map(({ fleet, line }) => toRow(fleet.devices, fleet, line)),
     ...calculatedDevices.flatMap((devices) => bases.map(({ fleet, line }) => toRow(devices, fleet, line))),
     '',
@@ -47,14 +47,16 @@ export function sizingText(lines: readonly Line[]): string {
 function toRow(devices: number, fleet: Fleet, line: FigureLine): string {
   const rate = devices / fleet.intervalSeconds;
   const perNode = (figure: string): number => ((findFigure(line, figure) ?? NaN) * devices) / fleet.devices / nodes;
+  const isMeasured = devices === fleet.devices;
   const cells = [
     toDigits(devices),
     `${fleet.intervalSeconds} s`,
     toDigits(rate),
     toDigits(perNode('cores')),
+    isMeasured ? `${toDigits(findFigure(line, 'p99 ms') ?? NaN)} ms` : '',
     `${toDigits(perNode('MiB'))} MiB`,
     `${toDigits((rate * monthSeconds * readingsPerReport * bytesPerReading) / 1e9)} GB`,
-    devices === fleet.devices ? 'measured' : 'calculated',
+    isMeasured ? 'measured' : 'calculated',
   ];
   return `| ${cells.join(' | ')} |`;
 }

@@ -1,4 +1,4 @@
-/** The headline cases: those of the table in the README, and calls and events beside Moleculer, NATS and rsocket-java. */
+/** The cases whose systems take turns, except those of `jobs`. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,7 +20,15 @@ import { startSide, warmUp as warmUpMqtt } from '../mqtt/sides.js';
 import { checkWithNewAlarms, measureLoad } from '../plant/costs.js';
 import { climb, lowRate, peers, toNotHeld, warmSeconds, withHeadings } from '../plant/plant-bench.js';
 import { findMissing, startSystem, type SystemName } from '../plant/systems.js';
-import { addBusGoals, assembleBus, comparedCase, floodOnce, warmUpBus } from '../suite/bus.js';
+import {
+  addBusGoals,
+  assembleBus,
+  type BusCase,
+  comparedCase,
+  fanOutCase,
+  floodOnce,
+  warmUpBus,
+} from '../suite/bus.js';
 import { startPrograms } from '../suite/rpc-programs.js';
 import { addRpcGoals, assembleRpc, roundOf, warmUp } from '../suite/rpc.js';
 import type { Contest, Entrant, Metered } from './contest.js';
@@ -100,18 +108,20 @@ export const calls: Contest = {
   addGoals: addRpcGoals,
 };
 
-const startEvents: StartEntry = async (run, entry, defer) => {
-  const crew = createCrew(defer);
-  const broker = await run.broker(crew, entry);
-  const ready = await assembleBus(run, entry, comparedCase, { crew, broker });
-  return {
-    listPids: () => [...[...ready.publishers, ...ready.subscribers].map(({ pid }) => pid), ...broker.pids],
-    warmUp: () => warmUpBus(run, entry, ready, comparedCase),
-    takeTurn: () => floodOnce(entry, ready, comparedCase, run.options.seconds),
+function toStartEvents(one: BusCase): StartEntry {
+  return async (run, entry, defer) => {
+    const crew = createCrew(defer);
+    const broker = await run.broker(crew, entry);
+    const ready = await assembleBus(run, entry, one, { crew, broker });
+    return {
+      listPids: () => [...[...ready.publishers, ...ready.subscribers].map(({ pid }) => pid), ...broker.pids],
+      warmUp: () => warmUpBus(run, entry, ready, one),
+      takeTurn: () => floodOnce(entry, ready, one, run.options.seconds),
+    };
   };
-};
+}
 
-const events: Contest = {
+export const events: Contest = {
   ...inShortTurns,
   bench: 'bus',
   subject: { payload: 'iot', concurrency: comparedCase.concurrency },
@@ -134,9 +144,25 @@ const events: Contest = {
         'nats-batched',
         'zeromq-batched',
       ],
-      startEvents,
+      toStartEvents(comparedCase),
     ),
   addGoals: addBusGoals,
+};
+
+/** Each system has eleven processes here, so only those that come close take part. */
+export const fanOut: Contest = {
+  ...events,
+  // The processes share the cores, so a turn must be long enough for each of them to run many times.
+  turnSeconds: 0.3,
+  roundsPerBatch: 8,
+  secondsMax: 200,
+  listEntrants: (run) =>
+    listEntries(
+      run,
+      fanOutCase.name,
+      ['scalebus', 'limit', 'nats-batched', 'zeromq-batched'],
+      toStartEvents(fanOutCase),
+    ),
 };
 
 const syncedCase = 'write, synced';
@@ -160,7 +186,7 @@ const startCopies: StartEntry = async ({ options }, entry, defer) => {
   };
 };
 
-const copies: Contest = {
+export const copies: Contest = {
   bench: 'copies',
   subject: { payload: `${recordBytes} B`, concurrency: inFlight },
   figure: 'ops/s',
@@ -179,7 +205,7 @@ const sessionCases = mqttCases.filter(([name]) => name === cleanCase || name ===
 /** Our broker leaves work to its next tick, and that work belongs to the turn. */
 const brokerTickMs = 100;
 
-const mqtt: Contest = {
+export const mqtt: Contest = {
   ...inShortTurns,
   bench: 'mqtt',
   subject: { payload: '', concurrency: 1 },
@@ -247,7 +273,7 @@ async function startPlant({ options }: Run, name: SystemName, defer: (end: () =>
   };
 }
 
-const plant: Contest = {
+export const plant: Contest = {
   bench: 'plant',
   subject: { payload: '', concurrency: 1 },
   figure: 'CPU us',
@@ -264,6 +290,3 @@ const plant: Contest = {
       start: (defer) => startPlant(run, name, defer),
     })),
 };
-
-/** `copies` is the last, because the disk stays busy after it. */
-export const contests: readonly Contest[] = [calls, events, mqtt, plant, copies];

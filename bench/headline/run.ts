@@ -1,33 +1,74 @@
 /** `npm run bench`: the headline figures. `npm run bench -- noise`: whether this machine shows a difference of 10 %. */
-import { ordinaryCase } from '../goals.js';
+import { measureStorms } from '../fleet/storm/suite.js';
+import { jobCases, ordinaryCase, shortLingerCase } from '../goals.js';
 import { isBeyondNoise, splitNoise } from '../harness/stats.js';
 import { amount } from '../harness/table.js';
+import { runJobsBench } from '../jobs/jobs-bench.js';
 import type { BenchOptions } from '../options.js';
 import { runPlantBench } from '../plant/plant-bench.js';
 import { type Contest, type Entrant, runContest } from './contest.js';
-import { calls, contests } from './contests.js';
+import { calls, copies, events, fanOut, mqtt, plant } from './contests.js';
 
-/** Returns the exit code: 1 if scalebus or the bare sockets failed. Each case is kept as soon as it is done. */
+/** A part of `npm run bench`. It keeps its lines as soon as it is done. */
+interface Part {
+  readonly name: string;
+  /** About how long it takes on two cores. */
+  readonly minutes: number;
+  /** Resolves to true if scalebus or the bare sockets failed. */
+  readonly fails: (options: BenchOptions) => Promise<boolean> | boolean;
+}
+
+function inTurns(contest: Contest): Part['fails'] {
+  return async (options) => (await runContest(contest, options)).run.failed;
+}
+
+/** These systems take no turns: at the low rate of a fleet, a cluster that waits would disturb the measured one. */
+function withFleet(only: string, peers: readonly string[]): Part['fails'] {
+  return async (options) => (await runPlantBench({ ...options, only, nodes: 3, peers })).isFailed;
+}
+
+async function failsInJobs(options: BenchOptions): Promise<boolean> {
+  let isFailed = false;
+  for (const only of Object.values(jobCases)) {
+    if ((await runJobsBench({ ...options, only, peers: ['bullmq-synced'] })).isFailed) isFailed = true;
+  }
+  return isFailed;
+}
+
+/** What the README shows. `copies` is the last, because the disk stays busy after it. */
+const readmeParts: readonly Part[] = [
+  { name: 'ordinary', minutes: 9, fails: withFleet(ordinaryCase, ['mosquitto', 'rabbitmq']) },
+  { name: 'linger', minutes: 6, fails: withFleet(shortLingerCase, ['rabbitmq']) },
+  { name: 'storms', minutes: 5, fails: (options) => measureStorms(options).isFailed },
+  { name: 'rpc', minutes: 4, fails: inTurns(calls) },
+  { name: 'fanout', minutes: 3, fails: inTurns(fanOut) },
+  { name: 'bus', minutes: 3.5, fails: inTurns(events) },
+  { name: 'jobs', minutes: 1.5, fails: failsInJobs },
+  { name: 'copies', minutes: 3, fails: inTurns(copies) },
+];
+
+/** These run only if `--case` names them. */
+const furtherParts: readonly Part[] = [
+  { name: 'mqtt', minutes: 3.5, fails: inTurns(mqtt) },
+  { name: 'plant', minutes: 4, fails: inTurns(plant) },
+];
+
+/** Returns the exit code: 1 if scalebus or the bare sockets failed. A part that fails does not end the others. */
 export async function runHeadline(options: BenchOptions): Promise<number> {
-  // The systems of the ordinary fleet take no turns: at its low rate, a cluster that waits would disturb the measured one.
-  const ordinary: BenchOptions = { ...options, only: ordinaryCase, nodes: 3, peers: ['release', 'limit'] };
-  const cases = [
-    { name: 'ordinary', fails: async () => (await runPlantBench(ordinary)).isFailed },
-    ...contests.map((contest) => ({
-      name: contest.bench,
-      fails: async () => (await runContest(contest, options)).run.failed,
-    })),
-  ];
-  const chosen = cases.filter(({ name }) => name.includes(options.only ?? ''));
-  if (chosen.length === 0) {
-    console.error(`--case chooses among ${cases.map(({ name }) => name).join(', ')}`);
+  const known = [...readmeParts, ...furtherParts];
+  const names = options.only?.split(',') ?? readmeParts.map(({ name }) => name);
+  if (!names.every((name) => known.some((part) => part.name === name))) {
+    console.error(`--case takes some of ${known.map(({ name }) => name).join()}`);
     return 1;
   }
-  console.error(`The headline figures on Node.js ${process.version}. All of them take about 22 minutes on two cores.`);
+  const chosen = known.filter(({ name }) => names.includes(name));
+  const totalMinutes = Math.ceil(chosen.reduce((sum, { minutes }) => sum + minutes, 0));
+  const plan = chosen.map(({ name, minutes }) => `${name} ${minutes}`).join(', ');
+  console.error(`This takes about ${totalMinutes} minutes on two cores, with Node.js ${process.version}: ${plan}.`);
   let isFailed = false;
   for (const { name, fails } of chosen) {
     try {
-      if (await fails()) isFailed = true;
+      if (await fails(options)) isFailed = true;
     } catch (cause) {
       console.error(name, cause);
       isFailed = true;

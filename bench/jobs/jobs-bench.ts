@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Entry } from '../contender.js';
 import { chooseEntries, itself } from '../contenders.js';
+import { jobCases } from '../goals.js';
 import { type Agent, Crew } from '../harness/agents.js';
 import type { Outcome } from '../harness/lines.js';
 import { readProcess } from '../harness/meter.js';
@@ -31,8 +32,8 @@ const memory = 'peak MB of the server';
 export async function runJobsBench(options: BenchOptions): Promise<Outcome> {
   const large = options.smoke ? 10_000 : 1_000_000;
   const contests = [
-    compareSystems('batches of 500, concurrency 200', batches),
-    compareSystems('single starts, concurrency 8', singles),
+    compareSystems(jobCases.batches, batches),
+    compareSystems(jobCases.single, singles),
     ...(options.ours ? [compareLengths(large)] : []),
   ];
   const runs: Run[] = [];

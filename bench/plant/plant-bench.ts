@@ -184,13 +184,15 @@ function listParts(name: SystemName, options: BenchOptions): readonly Part[] {
   const hasReplicas = ['three nodes', 'release', 'limit'].includes(name) || isReplicatedPeer(name);
   const takesPart = ({ title, lingerMaxMs }: Fleet): boolean => {
     if (lingerMaxMs !== undefined) return hasReplicas && name !== 'release';
-    return title === ordinaryCase ? hasReplicas : name === 'three nodes' || isReplicatedPeer(name);
+    return title === ordinaryCase
+      ? hasReplicas || name === 'mosquitto'
+      : name === 'three nodes' || isReplicatedPeer(name);
   };
   const fleets = allFleets
     .filter(takesPart)
     .filter(({ title }) => only === title || isChosen(title))
     .map((fleet) => toFleetPart(fleet, name, options));
-  if (name === 'release' || only === ordinaryCase) return fleets;
+  if (name === 'release' || allFleets.some(({ title }) => title === only)) return fleets;
   const possible = cases.filter(
     ({ hasHistory = false, lingerMaxMs }) =>
       (!hasHistory || isOurs(name)) && (lingerMaxMs === undefined || hasReplicas),

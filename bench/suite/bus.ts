@@ -55,6 +55,8 @@ const otherMoleculer = ['moleculer-notepack', 'moleculer-cbor'];
 const compared = '1:1 iot';
 /** That case, for the headline figures. */
 export const comparedCase: BusCase = { ...base, name: compared, payload: 'iot' };
+/** The headline case with many subscribers. */
+export const fanOutCase: BusCase = { ...shapes['1:10'], name: '1:10 iot', payload: 'iot' };
 /** Other systems are as far behind in these cases as in that one. */
 const likeCompared = new Set(['1:1 16 B', 'group iot']);
 const smoke: readonly (readonly [Shape, Payload])[] = [
@@ -92,7 +94,7 @@ export function addBusGoals(run: Run): void {
   run.ratioGoal(compared, 'limit', 0.7, { mine: 'scalebus-msgpackr' });
   run.ratioGoal(compared, 'nats', 5, { except: otherNats, mine: 'scalebus-msgpackr' });
   run.ratioGoal(compared, 'moleculer', 15, { except: otherMoleculer, mine: 'scalebus-msgpackr' });
-  run.ratioGoal('1:10 iot', 'limit', 0.6);
+  run.ratioGoal(fanOutCase.name, 'limit', 0.6);
 }
 
 /** Forms of ours that say something in a case. */

@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
-import { goals, highestCase, idleCase, ordinaryCase, toPlantCase } from '../../bench/goals.js';
-import { comparisonText, ordinaryText } from '../../bench/harness/comparison.js';
-import { digestText, headlinesOf } from '../../bench/harness/digest.js';
+import { goals, highestCase, idleCase, ordinaryCase } from '../../bench/goals.js';
 import { budgetSpent, figureLine, type Line, type Machine } from '../../bench/harness/lines.js';
-import { nextPage, pageText, parsePage, readPage, renewPage, replaceCases } from '../../bench/harness/page.js';
+import { nextPage, pageText, parsePage, renewPage, replaceCases } from '../../bench/harness/page.js';
 import { sizingText } from '../../bench/harness/sizing.js';
 import { suites } from '../../bench/suites.js';
 import { someMachine as early } from './some-machine.js';
@@ -11,47 +9,12 @@ import { someMachine as early } from './some-machine.js';
 const late: Machine = { ...early, at: '2026-01-02T00:00:00.000Z' };
 
 describe('the bench page', () => {
-  const lines = readPage();
-
-  it('generates the comparison for the README, and marks what was not measured', () => {
-    assert.match(comparisonText(lines.filter(({ bench }) => bench !== 'copies')), /not measured \(Kafka\)/);
-  });
-
-  it('accepts a single round for the ordinary fleet, and shows its cores, memory and p99', () => {
-    const page = nextPage(
-      [],
-      [plantLine(ordinaryCase, 'scalebus-three-nodes', { cores: 0.2, MiB: 700, 'p99 ms': 230 })],
-    );
-    for (const toText of [comparisonText, ordinaryText]) {
-      assert.match(toText(page.lines), /0\.2 cores and 700 MiB at p99 230 ms/);
-    }
-  });
-
   it('generates the table of the sizing guide, which distinguishes measured rows from calculated ones', () => {
-    const text = sizingText([plantLine(ordinaryCase, 'scalebus-three-nodes', { cores: 0.3, MiB: 900 })]);
+    const text = sizingText([plantLine(ordinaryCase, 'scalebus-three-nodes', { cores: 0.3, MiB: 900, 'p99 ms': 230 })]);
     assert.deepEqual(text.split('\n').slice(2, 4), [
-      '| 10,000 | 60 s | 170 | 0.1 | 300 MiB | 5.2 GB | measured |',
-      '| 20,000 | 60 s | 330 | 0.2 | 600 MiB | 10 GB | calculated |',
+      '| 10,000 | 60 s | 170 | 0.1 | 230 ms | 300 MiB | 5.2 GB | measured |',
+      '| 20,000 | 60 s | 330 | 0.2 |  | 600 MiB | 10 GB | calculated |',
     ]);
-  });
-
-  it('rounds the highest rate down to two digits', () => {
-    const line = plantLine(highestCase, 'scalebus-one-node', { 'reports/s': 7276 });
-    assert.match(comparisonText([line]), /about 7,200 \(one node\), not measured \(three nodes/);
-  });
-
-  it('shows the p99 beside the CPU time of a report', () => {
-    const run = [
-      plantLine(toPlantCase(3000), 'scalebus-three-nodes', { 'CPU us': 200, 'p99 ms': 230 }),
-      plantLine(toPlantCase(3000), 'mosquitto', { 'CPU us': 40, 'p99 ms': 3 }),
-    ];
-    const stack = plantLine(toPlantCase(3000), 'stack', { 'CPU us': 100, 'p99 ms': 4 });
-    assert.match(comparisonText([...run, stack]), /100 µs at p99 4 ms[^]*200 µs at p99 230 ms/);
-    assert.match(digestText(run), /200 µs at p99 230 ms \| \*\*40 µs\*\* at p99 3 ms/);
-  });
-
-  it('begins with a table of at most five rows', () => {
-    assert.ok(suites.flatMap(({ name }) => headlinesOf(name)).length <= 5);
   });
 
   it('has a bench for each goal, and a short form of at most 15 minutes for all but the soak', () => {
@@ -130,6 +93,16 @@ describe('the lines of the page', () => {
       { ...plantLine('200 devices: writing', 'scalebus', { 'bytes for a reading': 3 }), bench: 'history' },
     ];
     assert.deepEqual(nextPage([], runs), { lines: runs, refused: [] });
+  });
+
+  it('accept the ordinary fleet beside RabbitMQ in place of a run with other peers', () => {
+    const run = (machine: Machine, ...peers: string[]): Line[] =>
+      ['scalebus-three-nodes', ...peers].map((peer) => ({
+        ...plantLine(ordinaryCase, peer, { cores: 1 }),
+        ...machine,
+      }));
+    assert.deepEqual(nextPage(run(early, 'limit'), run(late, 'rabbitmq')).lines, run(late, 'rabbitmq'));
+    assert.deepEqual(nextPage(run(early, 'rabbitmq'), run(late, 'limit')).lines, run(early, 'rabbitmq'));
   });
 
   it('keep the commit of cases that a short run skips, and drop stale peers from the other cases', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { digestText } from '../../bench/harness/digest.js';
+import { comparisonText } from '../../bench/harness/comparison.js';
 import { figureLine, type FigureLine } from '../../bench/harness/lines.js';
 import { nextPage } from '../../bench/harness/page.js';
 import { bestLines, tableText } from '../../bench/harness/table.js';
@@ -11,8 +11,8 @@ const late = { ...someMachine, node: 'v24.0.0', at: '2027-01-01T00:00:00.000Z' }
 
 describe('the lines of a headline run', () => {
   it('have a winner if the interval excludes 1, whatever the spread of the turns is', () => {
-    assert.match(digestText(createRun(1.05)), /\| \*\*110\/s\*\* \| 100\/s \(rsocket-java\)/);
-    assert.match(digestText(createRun(0.99)), /\| 110\/s \| 100\/s \(rsocket-java\)/);
+    assert.match(comparisonText(createRun(1.05)), /\| \*\*110\*\* \| 100 \| rsocket-java \|/);
+    assert.match(comparisonText(createRun(0.99)), /\| 110 \| 100 \| rsocket-java \|/);
     assert.deepEqual(
       [...bestLines(createRun(1.05))].map(({ peer }) => peer),
       ['scalebus'],

@@ -68,13 +68,13 @@ describe('bench report', () => {
   });
 
   it('says whether all figures are from one commit, and which sections are not', () => {
-    const three = ['rpc', 'bus', 'log'].map((name) => ({ name, summary: name }));
+    const three = ['rpc', 'bus', 'jobs'].map((name) => ({ name, summary: name }));
     const textOf = (...lines: readonly Line[]): string =>
       makeReport({ lines, benches: three, entries: [], versions: {} }).at(-1)?.text ?? '';
     const of = (bench: string): Line => ({ ...figure('scalebus', 1), bench });
-    assert.match(textOf(of('rpc'), of('bus'), of('log')), /All figures are from the commit abc1234\./);
+    assert.match(textOf(of('rpc'), of('bus'), of('jobs')), /All figures are from the commit abc1234\./);
     const older = { ...of('bus'), commit: 'old', at: '2025-01-01T00:00:00.000Z' };
-    assert.match(textOf(of('rpc'), of('bus'), older), /not all from one commit.+abc1234.+--suites bus,log`/);
+    assert.match(textOf(of('rpc'), of('bus'), older), /not all from one commit.+abc1234.+--suites bus,jobs`/);
     assert.match(textOf(of('bus'), older), /not all from one commit.+`npm run bench -- all`/);
   });
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { entries } from '../../bench/contenders.js';
 import { comparisonText } from '../../bench/harness/comparison.js';
-import { digestText, findDigest } from '../../bench/harness/digest.js';
+import { findDigest } from '../../bench/harness/digest.js';
 import { pageFile, pageText, readPage } from '../../bench/harness/page.js';
 import { makeReport, peerVersions } from '../../bench/harness/report.js';
 import { sizingPath, sizingText } from '../../bench/harness/sizing.js';
@@ -22,10 +22,9 @@ describe('the benchmark page', () => {
     assert.equal(readFileSync(`bench/${pageFile}`, 'utf8'), pageText(lines));
   });
 
-  it('is the source of the tables in both READMEs and the sizing guide', () => {
+  it('is the source of the tables in the README and the sizing guide', () => {
     assert.equal(findDigest(readFileSync('README.md', 'utf8')), comparisonText(lines), differs);
     assert.equal(findDigest(readFileSync(sizingPath, 'utf8')), sizingText(lines), differs);
-    assert.ok(readFileSync('bench/README.md', 'utf8').includes(digestText(lines)));
   });
 });
 

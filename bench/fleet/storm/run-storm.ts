@@ -5,11 +5,14 @@ import { join, resolve } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { errorText } from '../../../src/base/errors.js';
 import { pause } from '../../harness/clock.js';
+import { keepLines } from '../../harness/lines.js';
+import { Sheet } from '../../harness/sheet.js';
 import { readFilesMax } from '../../plant/costs.js';
 import { measurePhase, type PhaseFigures, type Scene } from './measure-phase.js';
 import { Server } from './server.js';
 import type { System } from './site.js';
 import { StormFleet } from './storm-fleet.js';
+import { addStormLines, describeStorm, type StormResult } from './storm-lines.js';
 import { parseStormOptions, type StormOptions, type SystemName } from './storm-options.js';
 import { configureSystem, createCertificate, findMissingServer } from './systems.js';
 
@@ -27,20 +30,27 @@ export async function runStorm(words: readonly string[]): Promise<number> {
   if (files > readFilesMax()) throw new Error(`${options.count} devices need ${files} open files; raise ulimit -n`);
   const parent = resolve(options.keep ?? tmpdir());
   mkdirSync(parent, { recursive: true });
+  const sheet = new Sheet('storms', describeStorm(options));
   let exitCode = 0;
   for (const name of options.systems) {
+    const result: StormResult = { phases: new Map() };
     const why = findMissingServer(name);
-    if (why !== undefined) {
+    if (why === undefined) {
+      const folder = mkdtempSync(join(parent, `storm-${name}-`));
+      const hasPassed = await runSystem(name, folder, options, result).catch((cause: unknown) => {
+        console.error(`${name} has failed: ${errorText(cause)}`);
+        result.absence ??= { kind: 'failed', why: errorText(cause) };
+        return false;
+      });
+      if (options.keep === undefined) rmSync(folder, { recursive: true });
+      if (!hasPassed && name === 'scalebus') exitCode = 1;
+    } else {
       console.error(`${name} is left out: ${why}`);
-      continue;
+      result.absence = { kind: 'skipped', why };
     }
-    const folder = mkdtempSync(join(parent, `storm-${name}-`));
-    const hasPassed = await runSystem(name, folder, options).catch((cause: unknown) => {
-      console.error(`${name} has failed: ${errorText(cause)}`);
-      return false;
-    });
-    if (options.keep === undefined) rmSync(folder, { recursive: true });
-    if (!hasPassed && name === 'scalebus') exitCode = 1;
+    const keptCount = sheet.lines.length;
+    addStormLines(sheet, name, result, options);
+    if (options.isKept) keepLines('storms', sheet.lines.slice(keptCount));
   }
   return exitCode;
 }
@@ -60,7 +70,12 @@ export async function countLost(
   }
 }
 
-async function runSystem(name: SystemName, folder: string, options: StormOptions): Promise<boolean> {
+async function runSystem(
+  name: SystemName,
+  folder: string,
+  options: StormOptions,
+  result: StormResult,
+): Promise<boolean> {
   const tls = options.tls ? await createCertificate(folder) : undefined;
   const system = await configureSystem(name, { folder, count: options.count, tls, lingerMaxMs: options.lingerMaxMs });
   (options.json ? console.error : console.log)(`${system.name}: ${system.guarantee}`);
@@ -77,7 +92,7 @@ async function runSystem(name: SystemName, folder: string, options: StormOptions
     await system.prepare(servers);
     await system.checkReplicas?.();
     await pause(restMs * options.watchFactor);
-    return await runPhases(system, { servers, fleet, options });
+    return await runPhases(system, { servers, fleet, options }, result);
   } finally {
     fleet.stop();
     system.close?.();
@@ -86,7 +101,7 @@ async function runSystem(name: SystemName, folder: string, options: StormOptions
 }
 
 /** Prints each row at once, so that a run that is cut short leaves its figures. */
-async function runPhases(system: System, scene: Scene): Promise<boolean> {
+async function runPhases(system: System, scene: Scene, result: StormResult): Promise<boolean> {
   const { servers, fleet, options } = scene;
   const name = `${options.count} reconnecting devices${options.tls ? ' with TLS' : ''}`;
   const print = (phase: string, figures: object, text: string): void => {
@@ -101,13 +116,17 @@ async function runPhases(system: System, scene: Scene): Promise<boolean> {
     }
     const figures = await measurePhase(phase, scene);
     print(phase, figures, figuresToText(figures));
+    result.phases.set(phase, figures);
     hasPassed &&= figures.servedS !== undefined && figures.dropped === 0;
-    if (figures.servedS === undefined) break;
+    if (figures.servedS !== undefined) continue;
+    result.absence = { kind: 'failed', why: `the fleet was not served in the phase ${phase}` };
+    break;
   }
   fleet.stop();
   const acknowledged = fleet.listAcknowledged();
   const lostReports = await countLost(acknowledged, system.readNumbers, searchMs * options.watchFactor);
   const lostSessions = fleet.devices.reduce((sum, device) => sum + device.lostSessions, 0);
+  result.losses = { lostReports, lostSessions };
   const text = `${lostReports} of ${acknowledged.length} acknowledged reports and ${lostSessions} sessions are lost`;
   print('check', { reports: acknowledged.length, lostReports, lostSessions }, text);
   if (servers.every(({ pid }) => pid !== undefined)) await system.checkReplicas?.();

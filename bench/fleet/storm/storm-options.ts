@@ -18,6 +18,8 @@ export interface StormOptions {
   readonly tls: boolean;
   readonly keep: string | undefined;
   readonly json: boolean;
+  /** Whether the figures go to bench/results. */
+  readonly isKept: boolean;
   /** The factor for the times in which the bench only watches. */
   readonly watchFactor: number;
 }
@@ -59,6 +61,7 @@ export function parseStormOptions(words: readonly string[]): StormOptions {
     tls: values.tls,
     keep: values.keep,
     json: values.json,
+    isKept: !values.smoke,
     watchFactor: values.smoke ? 0.1 : 1,
   };
 }
