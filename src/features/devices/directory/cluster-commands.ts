@@ -4,7 +4,7 @@ import { ClusterError, errorText, readField, withoutCode } from '../../../base/e
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../base/option-checks.js';
 import { PushQueue } from '../../../base/collections/push-queue.js';
 import { retryDelayMs } from '../../../base/time/backoff.js';
-import { endsInTime, sleep } from '../../../base/time/waiting.js';
+import { endsInTime, sleep, within } from '../../../base/time/waiting.js';
 import { eachPage } from '../../../host/operations/paging.js';
 import type { DeviceCommandOptions, DeviceCommandOutcome } from '../api.js';
 import { findReplyMsMin, movingMessage, reconnectGraceMs, subscribeGraceMs } from '../api/machine/reconnect-grace.js';
@@ -37,10 +37,24 @@ export interface CommandPlan {
 /** A command that may wait for its device until `giveUpAt`. `number` orders the commands of this node. */
 type Command = Pick<CommandPlan, 'order' | 'signal'> & Readonly<Record<'number' | 'giveUpAt' | 'deadlineAt', number>>;
 
+/** Where a device is: by the `claim` in its record, or at the node `holder` that has reported it. */
+interface DeviceLocation {
+  readonly claim?: Claim | undefined;
+  readonly holder?: string;
+}
+
+interface WaitingCommand extends Command {
+  /** True if a query of the nodes has not found the device since the command began to wait. */
+  wasAbsent: boolean;
+  resolve(outcome: DeviceCommandOutcome | Promise<DeviceCommandOutcome>): void;
+}
+
 /** The commands that wait for one device, oldest first, and the outcome of those that give up. */
 interface WaitQueue {
-  readonly commands: (Command & { resolve(outcome: DeviceCommandOutcome | Promise<DeviceCommandOutcome>): void })[];
+  readonly commands: WaitingCommand[];
   unsent: DeviceCommandOutcome;
+  /** The results of the polls of the record, and of each query of the nodes that has found the device. */
+  readonly locations: PushQueue<DeviceLocation>;
 }
 
 /** Option key for the account that issued a command. It is a symbol, so external input cannot contain it. */
@@ -66,6 +80,7 @@ const concurrentCommandsMax = 128;
 const pollBackoff = { backoffMs: 250, backoffMaxMs: 1000 };
 /** A command that is not refused within this time counts as sent, so the next ones need not await its reply. */
 const refusalMsMax = 1000;
+const unconfirmedMessage = 'the device may have reconnected, but was not reached in time';
 
 /** Validates a command and its options. Throws `invalid-options` or `invalid-value`. */
 export function planCommand(name: string, input: unknown, options: OptionsWithIssuer = {}): CommandPlan {
@@ -99,10 +114,13 @@ export function planCommand(name: string, input: unknown, options: OptionsWithIs
  *
  * If the cluster itself has just disconnected the device, a command waits for its return, within its timeout. It also
  * waits briefly for a device that has just connected, and may not have subscribed yet.
+ *
+ * A record can lag behind a new connection, so a command fails as `offline` only after a query of the nodes themselves.
  */
 export class ClusterCommands {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
+  readonly #holders: Holders;
   readonly #sources: ListSources;
   readonly #localDevices: HeldDevices;
   readonly #sender: CommandSender;
@@ -112,6 +130,7 @@ export class ClusterCommands {
   constructor(context: DirectoryContext, owners: Owners, holders: Holders, localDevices: HeldDevices) {
     this.#context = context;
     this.#owners = owners;
+    this.#holders = holders;
     this.#sources = { context, owners, holders };
     this.#localDevices = localDevices;
     this.#sender = new CommandSender(context, holders);
@@ -169,7 +188,9 @@ export class ClusterCommands {
     if (localOutcome !== undefined) return this.#waitIfNotReady(name, command, localOutcome);
     const { claim } = await this.#read(name);
     if (this.#queues.has(name)) return this.#wait(name, command);
-    if (claim?.session === undefined && claim !== undefined && this.#isAwaited(claim)) {
+    // If the read has left no time to wait, the sender still finds a device that has returned.
+    const canWait = this.#context.clock.now() < command.giveUpAt;
+    if (canWait && claim?.session === undefined && claim !== undefined && this.#isAwaited(claim)) {
       return this.#wait(name, command, explainAbsence(name, claim));
     }
     const outcome = await this.#sender.send(name, claim, order, signal);
@@ -179,12 +200,13 @@ export class ClusterCommands {
   /** Lets a command that a connected device has not got wait, if the device is leaving or has only just arrived. */
   async #waitIfNotReady(name: string, command: Command, outcome: DeviceCommandOutcome): Promise<DeviceCommandOutcome> {
     if (isMoving(outcome)) return this.#wait(name, command);
-    if (!canBeQueued(outcome)) return outcome;
+    const { clock } = this.#context;
+    const waitLeftMs = command.giveUpAt - clock.now();
+    if (!canBeQueued(outcome) || waitLeftMs <= 0) return outcome;
     // The device's node may have stopped since the command was sent. Without the record, the outcome stands.
-    const claim = (await this.#read(name).catch(() => undefined))?.claim;
+    const claim = (await within(clock, waitLeftMs, this.#read(name)).catch(() => undefined))?.claim;
     if (claim === undefined) return outcome;
     if (this.#isAwaited(claim)) return this.#wait(name, command, explainAbsence(name, claim));
-    const { clock } = this.#context;
     const graceLeftMs = Math.min(subscribeGraceMs, claim.sinceMs + subscribeGraceMs - clock.wallMs());
     if (!isUnreachable(outcome) || claim.session === undefined || graceLeftMs <= 0) return outcome;
     return this.#wait(name, { ...command, giveUpAt: Math.min(command.giveUpAt, clock.now() + graceLeftMs) }, outcome);
@@ -197,14 +219,23 @@ export class ClusterCommands {
     unsent: DeviceCommandOutcome = failure('unreachable', movingMessage),
   ): Promise<DeviceCommandOutcome> {
     const { clock } = this.#context;
-    const queue = this.#queues.get(name) ?? { commands: [], unsent };
+    const queue = this.#queues.get(name) ?? { commands: [], unsent, locations: new PushQueue<DeviceLocation>() };
     if (!this.#queues.has(name)) void this.#sendOnReturn(name, queue);
     const giveUpAt = toMonotonicMs(Math.max(clock.now(), command.giveUpAt));
     const cancelTimer = clock.setTimer(giveUpAt, () => this.#expire(queue));
     return new Promise<DeviceCommandOutcome>((resolve) => {
       const index = queue.commands.findLastIndex(({ number }) => number < command.number);
-      queue.commands.splice(index + 1, 0, { ...command, resolve });
+      const waiting = { ...command, wasAbsent: false, resolve };
+      queue.commands.splice(index + 1, 0, waiting);
+      void this.#findHolder(name, queue, waiting);
     }).finally(cancelTimer);
+  }
+
+  /** Queries the nodes for the device. It does so while the command waits, so a hanging node cannot delay a failure. */
+  async #findHolder(name: string, queue: WaitQueue, command: WaitingCommand): Promise<void> {
+    const holder = await this.#holders.find(name);
+    if (holder === undefined) command.wasAbsent = true;
+    else queue.locations.push({ holder });
   }
 
   /** Repeats the oldest command of a queue until its device takes it, and then releases the others in order. */
@@ -212,19 +243,26 @@ export class ClusterCommands {
     const { clock } = this.#context;
     const graceEndAt = clock.now() + reconnectGraceMs;
     this.#queues.set(name, queue);
-    for (let polls = 0; polls === 0 || queue.commands.length > 0; polls += 1) {
-      await sleep(clock, retryDelayMs(pollBackoff, polls));
-      // If the read fails, the commands are released. They then read the record themselves, and report the error.
-      const claim = (await this.#read(name).catch(() => undefined))?.claim;
+    let polls = 0;
+    let isPolling = false;
+    do {
+      if (!isPolling) void this.#poll(name, queue, polls++);
+      const { claim, holder }: DeviceLocation = (await queue.locations.next()).value ?? {};
+      isPolling = holder !== undefined;
       this.#expire(queue);
       if (claim !== undefined && this.#isAwaited(claim)) {
         queue.unsent = explainAbsence(name, claim);
         continue;
       }
       // A device that is online again may not have subscribed to its commands yet, but only during the grace period.
-      const oldest = claim?.session !== undefined && clock.now() < graceEndAt ? queue.commands.shift() : undefined;
+      const isConnected = holder !== undefined || claim?.session !== undefined;
+      const oldest = isConnected && clock.now() < graceEndAt ? queue.commands.shift() : undefined;
       if (oldest === undefined) break;
-      const sending = this.#sender.send(name, claim, this.#withTimeLeft(oldest).order, oldest.signal);
+      const { order, signal } = this.#withTimeLeft(oldest);
+      const sending =
+        holder === undefined
+          ? this.#sender.send(name, claim, order, signal)
+          : this.#sender.sendTo(holder, name, order, signal).then((outcome) => outcome ?? queue.unsent);
       if (!(await endsInTime(clock, refusalMsMax, sending)) || !canBeQueued(await sending)) {
         oldest.resolve(sending);
         break;
@@ -232,15 +270,22 @@ export class ClusterCommands {
       queue.unsent = await sending;
       queue.commands.unshift(oldest);
       this.#expire(queue);
-    }
+    } while (queue.commands.length > 0);
     this.#queues.delete(name);
     for (const command of queue.commands.splice(0)) command.resolve(this.#send(name, this.#withTimeLeft(command)));
   }
 
+  async #poll(name: string, queue: WaitQueue, polls: number): Promise<void> {
+    await sleep(this.#context.clock, retryDelayMs(pollBackoff, polls));
+    // If the read fails, the commands are released. They then read the record themselves, and report the error.
+    queue.locations.push({ claim: (await this.#read(name).catch(() => undefined))?.claim });
+  }
+
   #expire({ commands, unsent }: WaitQueue): void {
+    const isOffline = unsent.status === 'failed' && unsent.reason === 'offline';
     for (const command of commands.splice(0)) {
       if (this.#context.clock.now() < command.giveUpAt && command.signal?.aborted !== true) commands.push(command);
-      else command.resolve(unsent);
+      else command.resolve(isOffline && !command.wasAbsent ? failure('unreachable', unconfirmedMessage) : unsent);
     }
   }
 
