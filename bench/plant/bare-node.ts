@@ -8,7 +8,7 @@ import { rename, writeFile } from 'node:fs/promises';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { writeDirectly } from '../../src/io/transport/write-directly.js';
-import { beatMs } from '../../src/state/sinks/beat.js';
+import { beatMs, lingerToBeatMs } from '../../src/state/sinks/beat.js';
 import { quietPeriodFactor } from '../../src/state/sinks/linger.js';
 import type { Actor, Roles } from '../harness/agent.js';
 import { until } from '../harness/clock.js';
@@ -99,6 +99,8 @@ class BareNode {
 
   async listen(): Promise<void> {
     const { index, ports, mqttPort, lingerMaxMs } = this.#setup;
+    const urgentIntervalMs = lingerToBeatMs(lingerMaxMs);
+    const quietIntervalMs = lingerMaxMs > beatMs ? lingerMaxMs : urgentIntervalMs;
     await serve(ports[index] ?? 0, (peer) => {
       const confirm = (): void => send(peer, batchStored);
       return createFramer(batchSizeAt, (batch) => this.#log.store(batch, confirm));
@@ -109,7 +111,7 @@ class BareNode {
         const nowMs = Date.now();
         const wasQuiet = nowMs - lastMs >= quietPeriodFactor * lingerMaxMs;
         lastMs = nowMs;
-        this.#onPacket(device, packet, wasQuiet ? Math.max(lingerMaxMs, beatMs) : beatMs);
+        this.#onPacket(device, packet, wasQuiet ? quietIntervalMs : urgentIntervalMs);
       });
     });
   }

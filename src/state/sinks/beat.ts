@@ -33,6 +33,11 @@ const busySampleWeight = 1 / 4;
  */
 const busySampleMsMax = 2 * beatMsMax;
 
+/** Returns the interval between beats that a `lingerMax` selects on a node with spare CPU time. */
+export function lingerToBeatMs(lingerMaxMs: number): number {
+  return [beatMs, beatMs / 2].find((intervalMs) => intervalMs <= lingerMaxMs) ?? beatMsMin;
+}
+
 /** Counts the pending reports that arrived in one period. A period also ends when a batch is flushed. */
 class PendingReports {
   readonly sinceMs: number;
@@ -92,7 +97,7 @@ export class Beat {
 
   constructor(clock: Clock, lingerMaxMs: number) {
     this.#clock = clock;
-    this.#targetMs = Math.max(lingerMaxMs, beatMsMin);
+    this.#targetMs = lingerToBeatMs(lingerMaxMs);
   }
 
   get isOn(): boolean {
