@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { OwnedSlots } from '../../../src/features/broker/cluster/owned-slots.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { HostedRole } from '../../../src/state/placement/hosted-role.js';
 import type { SimBrokers } from '../../../src/testing/scenarios/broker/sim-brokers.js';
 import { SimMqttClient } from '../../../src/testing/scenarios/broker/sim-mqtt-client.js';
+import { withReplication } from '../../../src/testing/sim-cluster.js';
 import { connect, nodes, numbers, startBrokers, total } from './cluster-fixture.js';
 
 /** The number of slots that get a command during the work, or whose lease is checked. Ticks would add their sweep, so they pause. */
@@ -32,8 +34,8 @@ async function addSessions(brokers: SimBrokers, ids: readonly string[]): Promise
 }
 
 /** Checks how many of the 256 slots the operations of one device reach, in a fleet of this size. */
-async function checkVisitedSlots(size: number): Promise<void> {
-  const brokers = await startBrokers({ slots: 256 });
+async function checkVisitedSlots(size: number, options: NodeOptions): Promise<void> {
+  const brokers = await startBrokers({ slots: 256 }, options);
   const { cluster } = brokers;
   const ids = numbers(size);
   for (let at = 0; at < size; at += 1000) await addSessions(brokers, ids.slice(at, at + 1000));
@@ -58,6 +60,11 @@ async function checkVisitedSlots(size: number): Promise<void> {
     // These reach the slot of the session, and that of the retained message.
     retained: await countSlots(() => subscribe('state/7/#')),
     leadingWildcard: await countSlots(() => subscribe('+/7/last')),
+    // While a retained message is on its way, the search takes two rounds.
+    duringWrite: await countSlots(() => {
+      sender.publish('state/8/last', 'off', 1, { retain: true });
+      return subscribe('cmd/7/+');
+    }),
   };
   assert.deepEqual(device.payloads, ['cmd/7/set', 'on', 'on']);
   assert.deepEqual(counts, {
@@ -67,6 +74,7 @@ async function checkVisitedSlots(size: number): Promise<void> {
     messageForNobody: 0,
     retained: 2,
     leadingWildcard: 2,
+    duringWrite: 2,
   });
 }
 
@@ -74,6 +82,9 @@ describe('a connect, a subscription and a message for one device', function visi
   this.timeout(300_000);
 
   for (const size of [1000, 20_000]) {
-    it(`reach only the slots of that device among ${size} sessions`, () => checkVisitedSlots(size));
+    it(`reach only the slots of that device among ${size} sessions`, () =>
+      checkVisitedSlots(size, withReplication(nodes)));
   }
+
+  it('reach no more slots without a registry', () => checkVisitedSlots(1000, {}));
 });
