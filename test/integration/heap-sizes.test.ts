@@ -20,7 +20,7 @@ new PerformanceObserver((list) => {
   collections += list.getEntries().filter(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR).length;
 }).observe({ entryTypes: ['gc'] });
 for (const load of process.env.LOADS.split(',').map(Number)) {
-  const sampleMs = Number.isInteger(load) ? 10_000 : 1000;
+  const sampleMs = load === 0 ? 10_000 : 1000;
   let samples = 0;
   performance.eventLoopUtilization = (since) => {
     const utilization = Number(since !== undefined && (samples++ % 4) / 4 < load);
