@@ -12,6 +12,9 @@ export const natsServer: ServerProgram = {
   get: 'go install github.com/nats-io/nats-server/v2@latest; NATS_SERVER may name the program',
   args: (port) => ['--addr', '127.0.0.1', '--port', port.toString()],
 };
+
+/** Earlier versions of 2.10 accept `sync_interval: always`, but do not apply it to their Raft logs. */
+export const syncedNatsServer: ServerProgram = { ...natsServer, versionMin: '2.10.23' };
 const redisServer: ServerProgram = {
   program: 'redis-server',
   get: 'apt-get install redis-server',
@@ -129,7 +132,7 @@ export const entries: readonly Entry[] = [
   },
   ...moleculer(),
   ...nats(),
-  ...listCopyEntries(natsServer),
+  ...listCopyEntries(syncedNatsServer),
   ...listJobEntries(redisServer),
   {
     name: 'redis',

@@ -12,8 +12,7 @@ export function listCopyEntries(natsServer: ServerProgram): Entry[] {
       module: 'bench/peers/go/stream.go',
       settings:
         'three replicas in files, sync_interval always or its default; nats.go, PublishAsync, an ordered consumer',
-      // Older servers cannot sync each write.
-      broker: { ...natsServer, versionMin: '2.10' },
+      broker: natsServer,
       go: true,
     },
     {

@@ -2,7 +2,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { natsServer } from '../../contenders.js';
+import { natsServer, syncedNatsServer } from '../../contenders.js';
 import { hasProgram, programVersion } from '../../harness/broker.js';
 import { missingServer } from '../../harness/needs.js';
 import { packageEntry } from '../../harness/paths.js';
@@ -23,7 +23,7 @@ interface JetStreamInfo {
 /** Says what to install; `undefined` if the system can run. */
 export function findMissingServer(name: SystemName): string | undefined {
   if (name === 'nats') return missingServer(natsServer) || undefined;
-  if (name === 'nats-synced') return missingServer({ ...natsServer, versionMin: '2.10' }) || undefined;
+  if (name === 'nats-synced') return missingServer(syncedNatsServer) || undefined;
   if (name === 'mosquitto' && !hasProgram(name)) return 'mosquitto is not installed (apt install mosquitto)';
   return name === 'rabbitmq' || name === 'rabbitmq-quorum' ? findMissingRabbit() : undefined;
 }
