@@ -35,6 +35,8 @@ export async function configureRabbit(site: Site, sessions: 'classic' | 'quorum'
     RABBITMQ_ENABLED_PLUGINS_FILE: write(site, 'plugins', ['[rabbitmq_mqtt].']),
     RABBITMQ_LOG_BASE: site.folder,
     RABBITMQ_MNESIA_BASE: site.folder,
+    // By default, each node binds its first scheduler to the first core, so all three would compete for that one.
+    RABBITMQ_SCHEDULER_BIND_TYPE: 'u',
     // With this, the start script replaces itself with the runtime, so signals and CPU time belong to the process that the bench knows.
     RABBITMQ_ALLOW_INPUT: 'true',
     RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-noinput',
