@@ -88,7 +88,9 @@ async function measure(nodeCount: number, baseDeviceCount: number): Promise<void
   };
   assert.ok(devices.every(({ acknowledged, messages }) => acknowledged.size === 3 && messages.length === 1));
   for (const name of Object.values(countedFunctions)) assert.ok(name in phases['a return'].calls, `no call of ${name}`);
-  const rest = await run(() => undefined);
+  // Work that recurs after minutes falls into few phases. It must not be subtracted from all, so the quieter rest counts.
+  const rests = [await run(() => undefined), await run(() => undefined)] as const;
+  const rest = sumOwn(rests[0].calls) < sumOwn(rests[1].calls) ? rests[0] : rests[1];
   for (const [operation, { calls, byNode }] of Object.entries(phases)) {
     for (const [name, count] of Object.entries(rest.calls)) addCount(calls, name, -count);
     const shares = toShares(operation, sumOwn(calls) / deviceCount, subtractCounts(byNode, rest.byNode));
