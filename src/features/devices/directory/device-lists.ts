@@ -1,7 +1,7 @@
 /**
  * Lists and counts devices across the cluster. Their records are divided into slots, and each slot is owned by one
- * node. A query goes to every node once, through `holders`, and each responds for the slots that it owns. Slots that no
- * response covers are then queried one by one, through `owners`.
+ * node. A query goes to every node, through `holders`, and each responds for the slots that it owns. A slot that no
+ * response covers can be queried by itself, through `owners`, which waits until it has an owner.
  */
 import { mergePages, type SortedPage } from '../../../base/collections/sorted-pages.js';
 import { ClusterError } from '../../../base/errors.js';
@@ -10,7 +10,7 @@ import type { DeviceInfo, DevicePage, DeviceState } from '../api.js';
 import { checkStringMap } from './device-entry.js';
 import { type ScopedFilter, type ScopedQuery, toSentFilter } from './device-info.js';
 import { toName } from './device-name.js';
-import type { OwnerCalls, Owners } from './directory-calls.js';
+import type { OwnerCalls, Owners, SlotSelection } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { Holders } from './holders.js';
 import { forEachConcurrently } from './directory-budget.js';
@@ -95,11 +95,17 @@ async function readPage(sources: ListSources, input: OwnerCalls['list'][0]): Pro
     const disconnectedSilent = silent.items.filter(({ reason }) => reason !== undefined);
     return mergePages([offline, { items: disconnectedSilent, next: silent.next }], nameOf, limit);
   }
-  const { responses: answers, uncoveredSlots: rest } = await collectResponses(sources, sources.holders.list(input));
-  let page = mergePages(answers, nameOf, limit);
-  await forEachConcurrently(rest, concurrentSlotsMax, async (slot) => {
-    const items = await sources.owners.call(slot, 'list', input);
-    if (items.length > 0) page = mergePages([page, { items, next: items[limit - 1]?.device }], nameOf, limit);
+  const { holders, owners } = sources;
+  let page: SortedPage<DeviceInfo> = { items: [] };
+  await queryAllSlots(sources, {
+    queryNodes: (selection, skipped) => holders.list({ ...input, ...selection }, skipped),
+    onResponses: (responses) => {
+      page = mergePages([page, ...responses], nameOf, limit);
+    },
+    querySlot: async (slot) => {
+      const items = await owners.call(slot, 'list', input);
+      if (items.length > 0) page = mergePages([page, { items, next: items[limit - 1]?.device }], nameOf, limit);
+    },
   });
   return page;
 }
@@ -123,30 +129,63 @@ export async function countRegistered(sources: ListSources, filter: CountFilter)
 }
 
 async function countByState(sources: ListSources, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
-  const { responses: answers, uncoveredSlots: rest } = await collectResponses(sources, sources.holders.count(filter));
+  const { holders, owners } = sources;
   // Deduplicate by slot, because a slot that is moving may appear in two responses.
-  const bySlot = new Map(answers.flatMap(({ counts }) => counts));
-  await forEachConcurrently(rest, concurrentSlotsMax, async (slot) => {
-    bySlot.set(slot, await sources.owners.call(slot, 'count', filter));
+  const bySlot = new Map<number, Record<DeviceState, number>>();
+  await queryAllSlots(sources, {
+    queryNodes: (selection, skipped) => holders.count({ ...filter, ...selection }, skipped),
+    onResponses: (responses) => {
+      for (const [slot, counts] of responses.flatMap((response) => response.counts)) bySlot.set(slot, counts);
+    },
+    querySlot: async (slot) => {
+      bySlot.set(slot, await owners.call(slot, 'count', filter));
+    },
   });
   const total = { online: 0, offline: 0, silent: 0, unknown: 0 };
   for (const counts of bySlot.values()) for (const state of states) total[state] += counts[state];
   return total;
 }
 
+/** A query over all slots, in its two forms. */
+interface ClusterQuery<NodeResponse> {
+  /** Sends the query to each node that is not in `skipped`, and returns the responses by node. */
+  readonly queryNodes: (
+    selection: SlotSelection,
+    skipped: ReadonlySet<string>,
+  ) => ReadonlyMap<string, Promise<NodeResponse>>;
+  readonly onResponses: (responses: readonly NodeResponse[]) => void;
+  readonly querySlot: (slot: number) => Promise<void>;
+}
+
 /**
- * Collects the responses of the nodes. `uncoveredSlots` lists the slots that no response covers, because they are
- * moving between nodes, or their node has failed or runs an earlier release. The caller queries those individually.
+ * Queries the nodes until each slot is covered. A slot stays uncovered while it has no owner, or if its node has failed
+ * or runs an earlier release.
+ *
+ * After a start or a failure, hundreds of slots get their owners at about the same time. So only a few are queried by
+ * themselves, which waits for their owners, and then the nodes are queried for the rest. That number doubles with each
+ * round, so there are few rounds even if the nodes cover nothing more.
  */
-async function collectResponses<NodeResponse extends { readonly slots: readonly number[] }>(
+async function queryAllSlots<NodeResponse extends { readonly slots: readonly number[] }>(
   { context, owners }: ListSources,
-  requests: readonly Promise<NodeResponse>[],
-): Promise<{ readonly responses: readonly NodeResponse[]; readonly uncoveredSlots: readonly number[] }> {
-  const responses: NodeResponse[] = [];
-  for (const result of await Promise.allSettled(requests)) {
-    if (result.status === 'fulfilled') responses.push(result.value);
-    else reportRetry(context, result.reason);
+  { queryNodes, onResponses, querySlot }: ClusterQuery<NodeResponse>,
+): Promise<void> {
+  // A node that has failed once is skipped, so that its timeout is not awaited in each round.
+  const failedNodes = new Set<string>();
+  let selection: SlotSelection = {};
+  for (let count = concurrentSlotsMax; selection.slots?.length !== 0; count *= 2) {
+    const responses: NodeResponse[] = [];
+    const requests = Array.from(queryNodes(selection, failedNodes), ([node, request]) =>
+      request.catch((error: unknown) => {
+        failedNodes.add(node);
+        reportRetry(context, error);
+        return undefined;
+      }),
+    );
+    for (const response of await Promise.all(requests)) if (response !== undefined) responses.push(response);
+    onResponses(responses);
+    const covered = new Set(responses.flatMap(({ slots }) => slots));
+    const uncovered = (selection.slots ?? owners.slots).filter((slot) => !covered.has(slot));
+    await forEachConcurrently(uncovered.slice(0, count), concurrentSlotsMax, querySlot);
+    selection = { slots: uncovered.slice(count) };
   }
-  const covered = new Set(responses.flatMap(({ slots }) => slots));
-  return { responses, uncoveredSlots: owners.slots.filter((slot) => !covered.has(slot)) };
 }

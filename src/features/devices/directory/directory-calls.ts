@@ -117,11 +117,19 @@ export interface OwnerCalls {
  * others.
  */
 export interface NodeCalls {
-  readonly list: [OwnerCalls['list'][0], SortedPage<DeviceInfo> & { readonly slots: readonly number[] }];
+  readonly list: [
+    OwnerCalls['list'][0] & SlotSelection,
+    SortedPage<DeviceInfo> & { readonly slots: readonly number[] },
+  ];
   readonly count: [
-    ScopedFilter,
+    ScopedFilter & SlotSelection,
     { readonly slots: readonly number[]; readonly counts: readonly (readonly [number, OwnerCalls['count'][1]])[] },
   ];
+}
+
+/** Limits a query of a node to some slots. Version 0.3.0 ignores it, and responds for all slots that it owns. */
+export interface SlotSelection {
+  readonly slots?: readonly number[];
 }
 
 /** Maximum number of states in one response. */

@@ -220,16 +220,20 @@ export class Holders {
    * about `limit / nodes` of a page. Requesting that mean plus three standard deviations from each nearly always fills
    * the page.
    */
-  list(input: NodeCalls['list'][0]): readonly Promise<NodeCalls['list'][1]>[] {
-    const nodes = this.#nodesWith('list');
+  list(input: NodeCalls['list'][0], skipped: ReadonlySet<string>): ReadonlyMap<string, Promise<NodeCalls['list'][1]>> {
+    const nodes = this.#nodesWith('list').filter((node) => !skipped.has(node));
     const mean = input.limit / nodes.length;
     const limit = Math.min(input.limit, Math.ceil(mean + 3 * Math.sqrt(mean)));
-    return nodes.map((node) => this.#client.list({ ...input, limit }, { node }));
+    return new Map(nodes.map((node) => [node, this.#client.list({ ...input, limit }, { node })]));
   }
 
   /** Requests the record counts from each node that supports it. */
-  count(input: NodeCalls['count'][0]): readonly Promise<NodeCalls['count'][1]>[] {
-    return this.#nodesWith('count').map((node) => this.#client.count(input, { node }));
+  count(
+    input: NodeCalls['count'][0],
+    skipped: ReadonlySet<string>,
+  ): ReadonlyMap<string, Promise<NodeCalls['count'][1]>> {
+    const nodes = this.#nodesWith('count').filter((node) => !skipped.has(node));
+    return new Map(nodes.map((node) => [node, this.#client.count(input, { node })]));
   }
 
   /**

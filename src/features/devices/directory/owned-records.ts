@@ -99,10 +99,19 @@ export class OwnedRecords {
     });
   }
 
+  isEmpty(slot: number): boolean {
+    return this.role.records(slot)[Symbol.iterator]().next().done === true;
+  }
+
+  /** Stops accounting the bytes of a slot's records. */
+  releaseBytes(slot: number): void {
+    this.#usage.records.release(slot);
+  }
+
   /** Recounts the bytes of a slot, because records are also added and removed without `write`. */
   recount(slot: number): void {
     const { records } = this.#usage;
-    records.release(slot);
+    this.releaseBytes(slot);
     const count = (name: string, { length }: ValuePlace): boolean => {
       records.add(slot, findTenant(name), length);
       return false;
@@ -115,7 +124,7 @@ export class OwnedRecords {
   /** Called when this node no longer owns the slot. */
   release(slot: number): void {
     this.names.forget(slot);
-    this.#usage.records.release(slot);
+    this.releaseBytes(slot);
   }
 
   /** Visits the record headers of a slot, over several turns of the event loop if there are many. */

@@ -103,7 +103,13 @@ export class RecordSweeper {
   }
 
   #sweepAll(): Promise<void> {
-    return forEachConcurrently([...this.#records.role.owned()], concurrentSlotsMax, (slot) => this.#sweep(slot));
+    const slots: number[] = [];
+    for (const slot of this.#records.role.owned()) {
+      // An empty slot needs no sweep, but the bytes of its last, deleted record may still be accounted.
+      if (this.#records.isEmpty(slot)) this.#records.releaseBytes(slot);
+      else slots.push(slot);
+    }
+    return forEachConcurrently(slots, concurrentSlotsMax, (slot) => this.#sweep(slot));
   }
 
   async #sweep(slot: number): Promise<void> {

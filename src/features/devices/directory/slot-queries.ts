@@ -108,17 +108,17 @@ export class SlotQueries {
     return counts;
   }
 
-  async listOwned({ query, after, limit }: NodeCalls['list'][0]): Promise<NodeCalls['list'][1]> {
+  async listOwned({ query, after, limit, slots: selected }: NodeCalls['list'][0]): Promise<NodeCalls['list'][1]> {
     if (this.#desiredLoader.isBehind) await this.#awaitDesiredState(query);
     const { role, reviewer } = this.#records;
     // Without a reviewer, which computes desired state, the cluster has no desired values, so no device matches.
-    if (query.wanted !== undefined && reviewer === undefined) return { slots: this.#servedSlots(), items: [] };
+    if (query.wanted !== undefined && reviewer === undefined) return { slots: this.#servedSlots(selected), items: [] };
     if (query.state === 'refused') {
-      const slots = this.#servedSlots();
+      const slots = this.#servedSlots(selected);
       const items = await this.#listRefused(slots, { query, after, limit });
       return { slots, items, next: items[limit - 1]?.device };
     }
-    const search = new NameSearch(this.#records, this.#cpuBudget, new RecordSieve(query), this.#servedSlots());
+    const search = new NameSearch(this.#records, this.#cpuBudget, new RecordSieve(query), this.#servedSlots(selected));
     const items: DeviceInfo[] = [];
     let visited = 0;
     // Take the smallest candidate names, and check each against its decoded record. If too many fail to fill the page,
@@ -141,12 +141,12 @@ export class SlotQueries {
    * Counts the devices of the owned slots. A node with very many devices stops early, and the caller queries the
    * remaining slots separately.
    */
-  async countOwned(query: ScopedQuery): Promise<NodeCalls['count'][1]> {
+  async countOwned({ slots: selected, ...query }: NodeCalls['count'][0]): Promise<NodeCalls['count'][1]> {
     const slots: number[] = [];
     const counts: [number, Record<DeviceState, number>][] = [];
     const sieve = new RecordSieve(query);
     const endAt = this.#scanned + scannedNamesMax;
-    for (const slot of this.#servedSlots()) {
+    for (const slot of this.#servedSlots(selected)) {
       if (this.#scanned >= endAt) break;
       const slotCounts = await this.count(slot, query, sieve);
       slots.push(slot);
@@ -223,9 +223,9 @@ export class SlotQueries {
     if (wanted !== undefined && this.#desiredLoader.isBehind) throw desiredUnavailableError();
   }
 
-  #servedSlots(): readonly number[] {
+  #servedSlots(selected: readonly number[] | undefined): readonly number[] {
     const { role } = this.#records;
-    return [...role.owned()].filter((slot) => role.isServing(slot));
+    return (selected ?? [...role.owned()]).filter((slot) => role.isServing(slot));
   }
 
   /**
