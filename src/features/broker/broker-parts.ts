@@ -14,6 +14,7 @@ import { BrokerCluster, type BrokerClusterDeps } from './cluster/broker-cluster.
 import { DirectTopics, type DirectTopicsDeps } from './cluster/direct-topics.js';
 import { MessageRoutes } from './cluster/message-routes.js';
 import { Resends } from './cluster/resends.js';
+import { RetainedCatchUp } from './cluster/retained-catch-up.js';
 import { RetainedReader } from './cluster/retained-reader.js';
 import { SharedRoutes } from './cluster/shared-routes.js';
 import { SysClientEvents } from './sys/sys-client-events.js';
@@ -25,6 +26,7 @@ export interface BrokerParts {
   readonly busRoutes: BusRoutes;
   readonly sessions: BrokerSessions;
   readonly retained: RetainedReader;
+  readonly catchUp: RetainedCatchUp;
   readonly resends: Resends;
 }
 
@@ -55,6 +57,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     onCheck: (slot) => sessions.onCheck(slot),
     onUnknown: (connection) => sessions.onUnknown(connection),
     describe: (client) => sessions.describe(client),
+    onChanged: (changes) => catchUp.accept(changes),
     whenEventsArrived: () => events.whenArrived(),
   });
   const retained = new RetainedReader(cluster, clock);
@@ -68,10 +71,11 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     confirm: limits.confirm,
     p2p: limits.p2p,
     publisherHeader: limits.publisherHeader,
-    onRetained: (topic) => retained.onReplaced(topic),
+    onRetained: (message) => catchUp.onLive(message),
     onFilter: (filter, change) => sysEvents.onFilter(filter, change),
     onProgramMessage: (message) => void messageRoutes.routeFromBus(message),
   });
+  const catchUp: RetainedCatchUp = new RetainedCatchUp({ clock, reports, retained, busRoutes, cluster });
   const busSubscribers = bus.forwarding?.audience;
   const sessions: BrokerSessions = new BrokerSessions({
     clock,
@@ -116,7 +120,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
   // then the members of shared subscriptions may be unknown, and would miss those messages.
   void cluster.ready.then(() => busRoutes.start());
   cluster.start();
-  return { cluster, busRoutes, sessions, retained, resends };
+  return { cluster, busRoutes, sessions, retained, catchUp, resends };
 }
 
 /** Creates an observer of sessions that only reports dropped messages. */

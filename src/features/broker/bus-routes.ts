@@ -12,7 +12,7 @@ import { ClusterError } from '../../base/errors.js';
 import { countSteps, type Sliced, SliceQueue } from '../../base/time/slices.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import { Router } from './machine/router.js';
+import { type Period, Router } from './machine/router.js';
 import type { ClientSession, Subscription } from './machine/session.js';
 import { findRecipient, findTopicError } from '../../io/mqtt/machine/topic-filter.js';
 import type {
@@ -46,7 +46,7 @@ export interface BusRoutesDeps {
   readonly p2p: boolean;
   readonly publisherHeader: boolean;
   /** Called before a new retained message is delivered to the clients of this node. */
-  readonly onRetained: (topic: string) => void;
+  readonly onRetained: (message: Message) => void;
   /** Called when a non-shared subscription is added or removed. */
   readonly onFilter: (filter: string, change: 1 | -1) => void;
   /** Called for a message that a program has published on the bus. Only one broker in the cluster gets this call. */
@@ -206,12 +206,22 @@ export class BusRoutes {
     this.#router.route(message, this.#deps.clock.now());
   }
 
+  /** Like `publishHere`, for the subscriptions of a period. Returns the sessions that had no capacity. */
+  publishLate(period: Period, message: Message): ClientSession[] {
+    return this.#router.routeLate(period, message, this.#deps.clock.now());
+  }
+
+  /** True if `publishLate` would reach a client. */
+  hasSubscriptionFrom(period: Period, topic: string): boolean {
+    return this.#router.hasFrom(period, topic);
+  }
+
   /**
    * Adds or replaces a non-shared subscription. `isNew` is false if the session already had this filter. Resolves when
    * every node knows the subscription, or returns `undefined` if they already do.
    */
   subscribe(session: ClientSession, subscription: Subscription, isNew: boolean): Promise<void> | undefined {
-    this.#router.add(session, subscription);
+    this.#router.add(session, subscription, this.#deps.clock.now());
     if (isNew) this.#deps.onFilter(subscription.filter, 1);
     if (isNew) this.#clientSubscription.add(subscription.filter);
     return this.#deps.isAlone() ? undefined : this.#clientSubscription.whenKnown();
@@ -406,7 +416,7 @@ export class BusRoutes {
 
   #route(message: Message, id: string | undefined, now: MonotonicMs): void {
     if (id !== undefined && this.#checkDuplicate(`${id} ${message.topic}`)) return;
-    if (message.retain) this.#deps.onRetained(message.topic);
+    if (message.retain) this.#deps.onRetained(message);
     const reached = this.#router.route(message, now);
     if (message === this.#publishing) this.#receiverCorrection += reached - 1;
   }

@@ -5,7 +5,7 @@ import type { ClientMover } from './moving/client-mover.js';
 
 /** Stops a broker: hands its sessions over to other nodes, and then disconnects its clients. */
 export async function stopBroker(
-  { cluster, busRoutes, resends }: BrokerParts,
+  { cluster, busRoutes, catchUp, resends }: BrokerParts,
   clients: ReadonlySet<ConnectedClient>,
   context: BrokerContext,
   mover: ClientMover,
@@ -25,6 +25,7 @@ export async function stopBroker(
   await cluster.leave();
   mover.stop();
   resends.stop();
+  catchUp.stop();
   busRoutes.stop();
   cluster.stop();
 }

@@ -12,6 +12,7 @@ import { outageMs } from '../../../host/readiness.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import {
+  type AnnouncedChange,
   type SlotResponse,
   type ClientSummary,
   type CommandsRequest,
@@ -42,6 +43,7 @@ import type { OtherNodes } from './other-nodes.js';
 import { StoredSubscribers } from './stored-subscribers.js';
 import { OwnedSlots } from './owned-slots.js';
 import { RejoinWait } from './rejoin-wait.js';
+import { RetainedAnnouncer } from './retained-announcer.js';
 import { RetainedIndex } from './retained-index.js';
 import { RetainedWrites } from './retained-writes.js';
 import { RevokedSessions } from './revoked-sessions.js';
@@ -81,6 +83,8 @@ export interface ClusterHandlers {
   /** Called when the slot has no record of this connection's client. */
   onUnknown(connection: string): void;
   describe(client: ClientSummary): ClientSummary;
+  /** Called with retained messages that this node's subscribers may have missed. Returns a reason code. */
+  onChanged(changes: readonly AnnouncedChange[]): number;
   /**
    * Resolves when the `offline` events that this node has published so far have reached the nodes of their subscribers,
    * or after a short timeout.
@@ -117,6 +121,7 @@ export class BrokerCluster {
   /** Waits until the QoS 2 messages that a client's slot has stored are published. */
   readonly receipts: EffectWaits;
   readonly retainedWrites: RetainedWrites;
+  readonly announcer: RetainedAnnouncer;
   readonly rejoin: RejoinWait;
   readonly allSlots: readonly number[];
   /** Resolves when each slot has responded once. Before that, members of shared subscriptions may be unknown. */
@@ -201,6 +206,7 @@ export class BrokerCluster {
     };
     this.outbox = new SlotOutbox({ clock, peers, instanceId: source, counters, findOwner });
     this.retainedWrites = new RetainedWrites(clock, peers);
+    this.announcer = new RetainedAnnouncer({ ...deps, peers });
     this.rejoin = new RejoinWait(clock, peers, links);
     const createWaits = (effect: Effect): EffectWaits =>
       new EffectWaits({
@@ -313,6 +319,7 @@ export class BrokerCluster {
     this.#ticker.stop();
     this.missingNodes.stop();
     this.rejoin.stop();
+    this.announcer.stop();
     this.peers.stop();
     this.outbox.stop();
     this.notices.tick();
@@ -426,6 +433,7 @@ export class BrokerCluster {
     }
     if (request.kind === 'notices') this.notices.receive(request, node);
     else if (request.kind === 'held') this.held.receive(request, node);
+    else if (request.kind === 'changed') responses.push(done(this.#handlers.onChanged(request.changes)));
     else if (request.kind === 'reports') {
       responses.push({ kind: 'reports', reports: this.#deps.reports.find(request.clientId) });
     } else if ('clientIds' in request) {

@@ -176,7 +176,7 @@ function isUnsupportedRequest(kind: PeerRequest['kind'], error: StreamFault): bo
   return optionalKinds.has(kind) && error.kind === 'remote' && error.code === streamErrorCodes.invalid;
 }
 
-const optionalKinds = new Set<PeerRequest['kind']>(['wills', 'retained', 'receipts', 'allRetained']);
+const optionalKinds = new Set<PeerRequest['kind']>(['wills', 'retained', 'receipts', 'allRetained', 'changed']);
 
 /** Size at which a request takes no further commands or notices. */
 export const requestBytes = 1_048_576;

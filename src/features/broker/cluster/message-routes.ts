@@ -191,6 +191,7 @@ export class MessageRoutes {
         ? codes.noSubscribers
         : cluster.outbox.request(slots, { kind: 'publish', message: bytes, job }).then(responseToCode);
     if (!message.retain) return queued;
+    cluster.announcer.add(message);
     // One slot may get both commands of this job, so the second needs its own serial, or it would count as a duplicate.
     const retainSerial = job && { source: `${job.source} retain`, number: job.number };
     const retained = cluster.request(

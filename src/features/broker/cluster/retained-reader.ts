@@ -8,6 +8,12 @@ import type { BrokerCluster } from './broker-cluster.js';
 import { RetainedSearch } from './retained-search.js';
 import { readSorted } from './sorted-lists.js';
 
+/** The value of `#replacedCount` and the time at the start of a read. */
+interface ReadStart {
+  readonly count: number;
+  readonly at: number;
+}
+
 /**
  * Fetches the retained messages that match a filter, for a new subscription or for an operator. They are partitioned by
  * topic into _slots_, each owned by one broker. A filter with wildcards may match in any slot, so the reader first
@@ -26,6 +32,8 @@ export class RetainedReader {
   readonly #replacedAt = new Map<string, number>();
   /** Counts replacements, as a logical clock that orders them relative to the start of a read. */
   #replacedCount = 0;
+  /** For each topic that was delivered late during a read, the time until which the subscriptions got it. */
+  readonly #lateUntil = new Map<string, number>();
   #readerCount = 0;
 
   constructor(cluster: BrokerCluster, clock: Clock) {
@@ -43,6 +51,13 @@ export class RetainedReader {
     if (this.#replacedAt.size >= replacedMax) this.#replacedAt.clear();
     this.#replacedCount += 1;
     this.#replacedAt.set(topic, this.#replacedCount);
+  }
+
+  /** Like `onReplaced`, for a message that reaches only the subscriptions that were made until the time `until`. */
+  onReplacedLate(topic: string, until: number): void {
+    if (this.#readerCount === 0) return;
+    if (this.#lateUntil.size >= replacedMax) this.#lateUntil.clear();
+    this.#lateUntil.set(topic, until);
   }
 
   /**
@@ -69,7 +84,7 @@ export class RetainedReader {
     reader: 'subscriber' | 'operator',
     mayWait = false,
   ): AsyncGenerator<Iterable<Message>, void> {
-    const since = reader === 'subscriber' ? this.#replacedCount : Number.POSITIVE_INFINITY;
+    const since = reader === 'subscriber' ? { count: this.#replacedCount, at: this.#clock.now() } : undefined;
     this.#readerCount += 1;
     try {
       const batch = mayWait ? this.#cluster.batches.join() : undefined;
@@ -89,7 +104,10 @@ export class RetainedReader {
       }
     } finally {
       this.#readerCount -= 1;
-      if (this.#readerCount === 0) this.#replacedAt.clear();
+      if (this.#readerCount === 0) {
+        this.#replacedAt.clear();
+        this.#lateUntil.clear();
+      }
     }
   }
 
@@ -108,7 +126,7 @@ export class RetainedReader {
       keyOf: ({ topic }: Message) => topic,
       toPage: (page) => {
         if (page.kind !== 'page') throw noResponseError();
-        return { items: [...this.#decodeCurrent(page.messages, Number.POSITIVE_INFINITY)], next: page.next };
+        return { items: [...this.#decodeCurrent(page.messages, undefined)], next: page.next };
       },
     });
     for await (const page of pages) yield* page;
@@ -134,17 +152,17 @@ export class RetainedReader {
     return response.slots;
   }
 
-  /**
-   * Decodes a page, and omits messages that have expired or were replaced after `since`, a value of `#replacedCount`.
-   * With `Infinity`, replaced messages are included.
-   */
-  *#decodeCurrent(page: readonly Uint8Array[], since: number): Generator<Message, void> {
+  /** Decodes a page, and omits messages that have expired. With `since`, it also omits those replaced after that. */
+  *#decodeCurrent(page: readonly Uint8Array[], since: ReadStart | undefined): Generator<Message, void> {
     for (const bytes of page) {
       const message = this.#cluster.toMessage(bytes, 'a retained message');
-      if (message?.isExpired(this.#clock.now()) === false && (this.#replacedAt.get(message.topic) ?? 0) <= since) {
-        yield message;
-      }
+      if (message?.isExpired(this.#clock.now()) !== false) continue;
+      if (since === undefined || !this.#isReplaced(message.topic, since)) yield message;
     }
+  }
+
+  #isReplaced(topic: string, { count, at }: ReadStart): boolean {
+    return (this.#replacedAt.get(topic) ?? 0) > count || at <= (this.#lateUntil.get(topic) ?? Number.NEGATIVE_INFINITY);
   }
 }
 

@@ -24,6 +24,14 @@ interface Client {
 interface Subscriber {
   readonly client: Client;
   readonly subscription: Subscription;
+  /** When the client first subscribed to this filter, in whole milliseconds, which take less memory. */
+  readonly addedAt: number;
+}
+
+/** Selects the subscriptions that were made after the time `after`, and no later than `until`. */
+export interface Period {
+  readonly after: number;
+  readonly until: number;
 }
 
 /** One client that gets the messages of a topic, with all of its subscriptions that match. */
@@ -67,10 +75,11 @@ export class Router {
   }
 
   /** Adds a subscription that is not shared, or replaces the one with the same filter. */
-  add(session: ClientSession, subscription: Subscription): void {
+  add(session: ClientSession, subscription: Subscription, now: MonotonicMs): void {
+    const addedAt = this.#clients.get(session)?.subscribers.get(subscription.filter)?.addedAt ?? Math.floor(now);
     this.delete(session, subscription.filter);
     const client = this.#clients.get(session) ?? createClient(session);
-    const subscriber = { client, subscription };
+    const subscriber = { client, subscription, addedAt };
     client.subscribers.set(subscription.filter, subscriber);
     this.#clients.set(session, client);
     this.#tree.add(subscription.filter, subscriber);
@@ -110,22 +119,7 @@ export class Router {
   /** Delivers a message to every client that is subscribed to its topic. Returns the number of these clients. */
   route(message: Message, now: MonotonicMs): number {
     const targets = this.#cache.get(message.topic) ?? this.#find(message.topic);
-    // With several receivers, the message caches its encoded packets in `templates`, so that it is encoded only once.
-    if (targets.length > 1) message.templates ??= [];
-    let sharedDelivery: Delivery | undefined;
-    for (const target of targets) {
-      const { session } = target;
-      if (target.hasNoLocal && session.clientId === message.publisher) {
-        const allowed = target.subscriptions.filter(
-          (subscription) => !subscription.noLocal && subscription.mayRead?.(message.topic, message.publisher) !== false,
-        );
-        if (allowed.length > 0) deliver(toTarget(session, allowed), message, now);
-      } else if (target.plain === defaultOptions && (message.qos === 0 || target.qos === 0) && !message.retain) {
-        // A delivery at QoS 0 has no state, so all clients can share one object.
-        sharedDelivery ??= new Delivery(message, 0, defaultOptions);
-        session.deliver(sharedDelivery, now);
-      } else deliver(target, message, now);
-    }
+    deliverToAll(targets, message, now);
     return targets.length;
   }
 
@@ -134,13 +128,34 @@ export class Router {
     return (this.#cache.get(topic) ?? this.#find(topic)).length > 0;
   }
 
+  /** Like `route`, for the subscriptions of a period. Returns the sessions that had no capacity for the message. */
+  routeLate(period: Period, message: Message, now: MonotonicMs): ClientSession[] {
+    const targets = this.#match(message.topic, period);
+    const busySessions = targets.map(({ session }) => session).filter(({ isReady }) => !isReady);
+    deliverToAll(targets, message, now);
+    return busySessions;
+  }
+
+  /** True if `routeLate` would find a client. */
+  hasFrom(period: Period, topic: string): boolean {
+    return period.after < period.until && this.#match(topic, period).length > 0;
+  }
+
   #find(topic: string): readonly Target[] {
+    const targets = this.#match(topic, undefined);
+    if (this.#cache.size >= cachedTopicsMax) this.#cache.clear();
+    this.#cache.set(topic, targets);
+    return targets;
+  }
+
+  #match(topic: string, period: Period | undefined): readonly Target[] {
     const search = (this.#searches += 1);
     const targets: Target[] = [];
     /** All matching subscriptions of the clients that have more than one, by index in `targets`. */
     const multipleMatches = new Map<number, Subscription[]>();
     this.#tree.match(topic, (subscribers) => {
-      for (const { client, subscription } of subscribers) {
+      for (const { client, subscription, addedAt } of subscribers) {
+        if (period !== undefined && (addedAt <= period.after || addedAt > period.until)) continue;
         if (client.isRetired || subscription.mayRead?.(topic) === false) continue;
         if (client.lastSearch === search) {
           const all =
@@ -157,8 +172,6 @@ export class Router {
     for (const [targetIndex, all] of multipleMatches) {
       targets[targetIndex] = toTarget(must(targets[targetIndex], 'a found client').session, all);
     }
-    if (this.#cache.size >= cachedTopicsMax) this.#cache.clear();
-    this.#cache.set(topic, targets);
     return targets;
   }
 
@@ -207,6 +220,25 @@ export function highestQos(subscriptions: readonly Subscription[]): Qos {
   let highest: Qos = 0;
   for (const { qos } of subscriptions) if (qos > highest) highest = qos;
   return highest;
+}
+
+function deliverToAll(targets: readonly Target[], message: Message, now: MonotonicMs): void {
+  // With several receivers, the message caches its encoded packets in `templates`, so that it is encoded only once.
+  if (targets.length > 1) message.templates ??= [];
+  let sharedDelivery: Delivery | undefined;
+  for (const target of targets) {
+    const { session } = target;
+    if (target.hasNoLocal && session.clientId === message.publisher) {
+      const allowed = target.subscriptions.filter(
+        (subscription) => !subscription.noLocal && subscription.mayRead?.(message.topic, message.publisher) !== false,
+      );
+      if (allowed.length > 0) deliver(toTarget(session, allowed), message, now);
+    } else if (target.plain === defaultOptions && (message.qos === 0 || target.qos === 0) && !message.retain) {
+      // A delivery at QoS 0 has no state, so all clients can share one object.
+      sharedDelivery ??= new Delivery(message, 0, defaultOptions);
+      session.deliver(sharedDelivery, now);
+    } else deliver(target, message, now);
+  }
 }
 
 function deliver({ session, qos, plain, retained }: Target, message: Message, now: MonotonicMs): void {

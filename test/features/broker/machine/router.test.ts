@@ -15,7 +15,7 @@ function open() {
       void log.push([clientId, qos, ...subscriptionIds].join(' '));
     const session = { clientId, deliver } as unknown as ClientSession;
     const usual = { group: undefined, noLocal: false, retainAsPublished: false, id: undefined, mayRead: undefined };
-    for (const wish of wishes) router.add(session, { ...usual, qos: 0, text: wish.filter, ...wish });
+    for (const wish of wishes) router.add(session, { ...usual, qos: 0, text: wish.filter, ...wish }, toMonotonicMs(0));
     return session;
   };
   const route = (topic: string): string[] => {

@@ -6,6 +6,7 @@
  * is work that a slot stores so that it survives a failover, such as publishing a will. A _stored_ session is a
  * persistent one, whose queue is in the slot.
  */
+import type { Qos } from '../../../../io/mqtt/machine/packets.js';
 import type { FilterHashes } from './filter-hashes.js';
 import type { ConnectionRecord, DeliveryTerms, PlainSubscription, Serial, WillRecord, PacketUses } from './records.js';
 
@@ -314,7 +315,18 @@ export type PeerRequest =
   | { readonly kind: 'receipts'; readonly clientIds: readonly string[] }
   | { readonly kind: 'offline' }
   | { readonly kind: 'allRetained'; readonly filters: readonly string[] }
-  | { readonly kind: 'search'; readonly filters: readonly string[] };
+  | { readonly kind: 'search'; readonly filters: readonly string[] }
+  | { readonly kind: 'changed'; readonly changes: readonly AnnouncedChange[] };
+
+/** A retained message that the receiver of a `changed` request may have missed. */
+export interface AnnouncedChange {
+  readonly topic: string;
+  /** The hash of the payload. */
+  readonly hash: number;
+  readonly qos: Qos;
+  /** Time since the message should have arrived. It is a duration, because the clocks of two nodes may differ. */
+  readonly ageMs: number;
+}
 
 /**
  * The slots that have confirmed their commands, and one response per command. Commands after the last response were not

@@ -4,6 +4,7 @@
  * so do not reorder anything, and only append new kinds.
  */
 import type {
+  AnnouncedChange,
   SlotResponse,
   ClientReport,
   ClientSummary,
@@ -33,6 +34,7 @@ import {
   termsLayout as terms,
   willLayout,
 } from './records.js';
+import { qosLayout } from './stored-message.js';
 
 const ofConnection = { clientId: text, connection: text };
 const carried = { message: bytes, job: optional(serialLayout) };
@@ -168,6 +170,7 @@ export const requestLayout: Layout<PeerRequest> = shortLived(
     offline: {},
     allRetained: { filters: list(text) },
     search: { filters: list(text) },
+    changed: { changes: list(fields<AnnouncedChange>({ topic: text, hash: uint, qos: qosLayout, ageMs: uint })) },
   }),
 );
 
