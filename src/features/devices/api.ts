@@ -394,6 +394,11 @@ export interface DevicePort {
    * time, the connection at that other node is then preferred.
    */
   readonly yieldsToOtherNode?: boolean | undefined;
+  /**
+   * True if the connection has already ended, and only its queued messages are still being processed.
+   * @internal
+   */
+  readonly hasEnded?: boolean | undefined;
   /** Passes on a reply that a client has sent to another node. */
   answer?(reply: PortReply): void;
   /**

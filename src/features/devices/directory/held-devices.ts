@@ -80,6 +80,11 @@ const concurrentMs = 1000;
  * The session of one that has not is therefore backdated by this many microseconds.
  */
 const backdateUs = 1_000_000;
+/**
+ * The same for a session that a queued message opens after its connection has ended. It must lose to the device's next
+ * connection, which may have begun at any time while the message waited.
+ */
+const endedBackdateUs = 60_000_000;
 
 /** Time within which the record's owner is expected to respond to the first claim of a connection. */
 const firstResponseMs = 5000;
@@ -277,7 +282,7 @@ export class HeldDevices {
   findSince(name: string): number {
     const held = this.find(name);
     if (held === undefined || held.session === 0) return this.versions.peek(this.#context.clock.wallMs());
-    return held.session + (held.port.yieldsToOtherNode === true ? backdateUs : 0);
+    return held.session + findBackdateUs(held);
   }
 
   /**
@@ -457,7 +462,7 @@ export class HeldDevices {
   #sendClaim(held: HeldDevice, extensionShare = claimExtensionShare): void {
     const { clock, self } = this.#context;
     held.version = this.versions.next(clock.wallMs());
-    held.session ||= held.version - (held.port.yieldsToOtherNode === true ? backdateUs : 0);
+    held.session ||= held.version - findBackdateUs(held);
     held.connectionNumber ||= held.version;
     const { session, version, sinceMs, edge, port, onlineForMs } = held;
     if (onlineForMs !== undefined) held.renewAt = held.lastMessageAt + extensionShare * onlineForMs;
@@ -600,4 +605,10 @@ class DeviceHandle implements AttachedDevice {
 
 function parentOf({ port }: HeldDevice): string | undefined {
   return port.via && refToName(port.via);
+}
+
+function findBackdateUs({ port, onlineForMs }: HeldDevice): number {
+  // A device with `onlineForMs` outlives its connections, so an ended one must still replace the one before it.
+  if (port.hasEnded === true && onlineForMs === undefined) return endedBackdateUs;
+  return port.yieldsToOtherNode === true ? backdateUs : 0;
 }

@@ -275,6 +275,7 @@ export class OnlineDevices {
       via,
       onlineForMs: onlineForMs ?? client.onlineForMs,
       yieldsToOtherNode: yieldsToOthers,
+      hasEnded: this.#endVersions.has(client),
       topic: mayBeServer(client) ? topic : undefined,
       command: (command) => this.#deps.command(session, command),
       answer: onReply,
