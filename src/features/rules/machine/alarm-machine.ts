@@ -8,6 +8,7 @@ import { unsetBeforeMs } from './device-clock.js';
 import { type KeyState, toStoredMessage, valueBytesMax, estimateStoredBytes } from './key-state.js';
 import { keyToMessage, type RuleEffects, type KeyOutput } from './rule-effects.js';
 import type { AlarmPlan, AlarmWait, RulePlan } from './rule-plan.js';
+import { alarmToChangeId, supersedeAlarm } from './superseded-changes.js';
 
 type Timer = RuleKeyInfo['timers'][number]['kind'];
 
@@ -45,6 +46,7 @@ export const alarmTimers: readonly Timer[] = ['for', 'silent', 'clearFor', 'with
  *
  * Invariants:
  * - `atMs` increases with each change of a key, so output ids are unique.
+ * - Each change adds the one before it to `state.superseded`.
  * - No action may run for an output that has `muted`.
  * - Deadlines are derived from the state by `dueMs`.
  *
@@ -453,6 +455,7 @@ export class AlarmMachine {
     state.isQuiet = false;
     state.toldMs = nowMs;
     state.unseenMs = this.#plan.escalateMs.length > 0 ? nowMs : undefined;
+    supersedeAlarm(state);
     state.alarm = this.#withEventFields(
       { id, rule, key, change: 'raised', active: true, seen: false, severity, raisedMs: atMs, atMs, ...explanation },
       message,
@@ -598,6 +601,7 @@ function nextChangeMs({ alarm }: KeyState, nowMs: number): number {
 }
 
 function recordChange(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
+  supersedeAlarm(state);
   state.alarm = { ...alarm, atMs: nextChangeMs(state, nowMs) };
   return toOutput(withTrend(state.alarm, state.trend), message);
 }
@@ -614,11 +618,12 @@ function bypassMute(alarm: Alarm): Alarm {
 
 /** Records a change that is announced despite a mute. The stored alarm stays muted. */
 function changeBypassingMute(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput {
+  supersedeAlarm(state);
   state.alarm = { ...alarm, atMs: nextChangeMs(state, nowMs) };
   return toOutput(bypassMute(withTrend(state.alarm, state.trend)), message);
 }
 
 function toOutput(alarm: Alarm, message: RuleMessage): KeyOutput {
-  const id = `${alarm.id}/${alarm.change}/${alarm.atMs}`;
+  const id = alarmToChangeId(alarm);
   return { ...message, variables: { ...message.variables, alarm }, id, output: alarm };
 }

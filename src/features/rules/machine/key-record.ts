@@ -95,6 +95,7 @@ export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): Key
   if (extraFields === undefined) return state;
   if (!isExtraFields(extraFields)) throw corruptRecordError(key);
   [state.held, state.lateRun, state.isQuiet, state.unseenMs, state.reading, state.waitMs, state.trend] = extraFields;
+  state.superseded = extraFields[7];
   for (const [, heldBytes] of state.held ?? []) state.heldBytes += heldBytes;
   return state;
 }
@@ -108,6 +109,7 @@ type ExtraFields = [
   KeyState['reading']?,
   KeyState['waitMs']?,
   KeyState['trend']?,
+  KeyState['superseded']?,
 ];
 
 function stateToValues(state: KeyState) {
@@ -119,7 +121,9 @@ function stateToValues(state: KeyState) {
   return [lists, readings, hits, previous, published, event, cause, alarm, ended] as const;
 }
 
-function stateToExtraFields({ held, lateRun, isQuiet, unseenMs, reading, waitMs, trend }: KeyState): ExtraFields {
+function stateToExtraFields(state: KeyState): ExtraFields {
+  const { held, lateRun, isQuiet, unseenMs, reading, waitMs, trend, superseded } = state;
+  if (superseded !== undefined) return [held, lateRun, isQuiet, unseenMs, reading, waitMs, trend, superseded];
   if (trend !== undefined) return [held, lateRun, isQuiet, unseenMs, reading, waitMs, trend];
   if ((reading ?? waitMs) !== undefined) return [held, lateRun, isQuiet, unseenMs, reading, waitMs];
   return unseenMs === undefined ? [held, lateRun, isQuiet] : [held, lateRun, isQuiet, unseenMs];

@@ -133,6 +133,8 @@ export class KeyState {
   /** The message that the alarm last evaluated. A timer passes it to the actions. */
   cause: RuleMessage | undefined = undefined;
   alarm: Alarm | undefined = undefined;
+  /** Hashes of the changes that preceded `alarm`, including those of earlier alarms, oldest first. A merge needs them. */
+  superseded: readonly number[] | undefined = undefined;
   /** The current values and the peaks of the active alarm. */
   trend: AlarmTrend | undefined = undefined;
   /**
@@ -156,7 +158,7 @@ export class KeyState {
    * True if the state has a field that was added to the record format later. Such fields are encoded in an extra list.
    */
   get hasEventOrder(): boolean {
-    if (this.isQuiet || this.trend !== undefined) return true;
+    if (this.isQuiet || (this.trend ?? this.superseded) !== undefined) return true;
     return (this.held ?? this.lateRun ?? this.unseenMs ?? this.reading ?? this.waitMs) !== undefined;
   }
 

@@ -2,7 +2,8 @@
  * Merges the state of one key of a rule, such as one device, when a network partition heals. Unless the rule is strict,
  * both sides have kept running it, so each may have its own windows and alarm for the key. One state wins, and the
  * alarms of the others are merged into it. People may have been notified of an active alarm that loses, so it is added
- * to the winner's list of ended alarms, and is later announced as cleared.
+ * to the winner's list of ended alarms, and is later announced as cleared. That is not needed if only one side has
+ * changed the alarm, as when the other one was stalled: the changes of that side stand, and it has announced them.
  *
  * Two times of a state matter here. `usedMs` is when its last event arrived. `heardMs` is set only if the rule has a
  * `silent` alarm, which is raised when a device stops sending.
@@ -11,6 +12,7 @@ import type { Alarm } from '../api/rule-state.js';
 import { isOlderPosition } from './device-clock.js';
 import type { KeyState } from './key-state.js';
 import type { RulePlan } from './rule-plan.js';
+import { hasSuperseded, mergeSuperseded } from './superseded-changes.js';
 
 /**
  * How much the times of one event can differ between two sides. Each state is converted from the clock of another node
@@ -45,11 +47,7 @@ export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedS
   const hasDropped = others.some(
     (other) => (other.usedMs > state.usedMs && needsHistory(plan)) || hasAccumulatedData(other),
   );
-  const wasActive = state.alarm?.active;
   for (const other of others) mergeAlarms(state, other);
-  // While an alarm is active, `holdsMs` is the start of the delay before it clears. Otherwise it is the start of the
-  // delay before a raise. If the merge has cleared the alarm, the old value would start a raise, so it is reset.
-  if (wasActive === true && state.alarm?.active === false) state.holdsMs = state.trend = undefined;
   return { state, hasDropped };
 }
 
@@ -79,10 +77,38 @@ function hasAccumulatedData({ windows, held, hits, holdsMs }: KeyState): boolean
 
 /** Merges the alarm of `other` into `winner`, the winning state, after both sides of a partition changed a key. */
 export function mergeAlarms(winner: KeyState, other: KeyState): void {
+  const { alarm, superseded } = winner;
+  chooseAlarm(winner, other);
+  winner.superseded = mergeSuperseded(winner.alarm, [other, { alarm, superseded }]);
+  const isActive = winner.alarm?.active === true;
+  // An active alarm with `times` lasts for `within` after the last hit, whichever side has seen that. The lists are not
+  // united, because a hit from before the partition is in both, with times that differ by the error of the clocks.
+  if (isActive && findLastHitMs(other) > findLastHitMs(winner)) winner.hits = other.hits;
+  // While an alarm is active, `holdsMs` is the start of the delay before it clears. Otherwise it is the start of the
+  // delay before a raise. So it is reset if the merge switches between the two.
+  if (isActive !== (alarm?.active === true)) winner.holdsMs = undefined;
+  if (!isActive) winner.trend = undefined;
+}
+
+function findLastHitMs({ hits }: KeyState): number {
+  return hits?.at(-1) ?? -Infinity;
+}
+
+/** Sets the alarm with which `winner` continues. A side that is merely behind follows the other one. */
+function chooseAlarm(winner: KeyState, other: KeyState): void {
   const { alarm: winnerAlarm } = winner;
   const { alarm: otherAlarm } = other;
+  if (otherAlarm === undefined || hasSuperseded(winner, otherAlarm)) return;
+  // A winner whose alarm has cleared needs the checks for diverged sides, because its events may end the other's alarm.
+  if (winnerAlarm?.active !== true || !hasSuperseded(other, winnerAlarm)) mergeDiverged(winner, other, otherAlarm);
+  else if (winnerAlarm.id === otherAlarm.id) winner.alarm = otherAlarm;
+  else adoptAlarm(winner, other);
+}
+
+/** Merges `otherAlarm`, whose latest change the winner does not know, and queues the ends that must be announced. */
+function mergeDiverged(winner: KeyState, other: KeyState, otherAlarm: Alarm): void {
+  const { alarm: winnerAlarm } = winner;
   const isWinnerOlder = winner.usedMs < other.usedMs;
-  if (otherAlarm === undefined) return;
   if (winnerAlarm?.id === otherAlarm.id) {
     winner.alarm = mergeSameAlarm(winnerAlarm, otherAlarm);
     // Only one side knows that the alarm has cleared.
@@ -105,15 +131,11 @@ export function mergeAlarms(winner: KeyState, other: KeyState): void {
     queueEndAnnouncement(winner, otherAlarm);
     return;
   }
-  Object.assign(winner, {
-    alarm: otherAlarm,
-    trend: other.trend,
-    cause: other.cause,
-    toldMs: other.toldMs,
-    unseenMs: other.unseenMs,
-    hits: other.hits,
-    holdsMs: undefined,
-  });
+  adoptAlarm(winner, other);
+}
+
+function adoptAlarm(winner: KeyState, { alarm, trend, cause, toldMs, unseenMs }: KeyState): void {
+  Object.assign(winner, { alarm, trend, cause, toldMs, unseenMs });
 }
 
 /**

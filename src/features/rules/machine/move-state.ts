@@ -71,6 +71,7 @@ function adaptAlarm(plan: RulePlan, state: KeyState): void {
   if (alarm === undefined) {
     state.waitMs = undefined;
     state.alarm = undefined;
+    state.superseded = undefined;
     state.trend = undefined;
     state.ended = undefined;
     state.cause = undefined;

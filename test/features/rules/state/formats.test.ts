@@ -76,6 +76,15 @@ describe('the records of rules', () => {
     assert.deepEqual([writer.view()[0], values.length, values[0]], [1, 9, [[held, [1, 2, 3], true]]]);
   });
 
+  it('store the superseded changes of an alarm after the fields that 0.3.0 reads', () => {
+    const state = Object.assign(new KeyState('k'), { isStored: true, superseded: [1, 2 ** 32 - 1] });
+    const writer = new ByteWriter();
+    writeKeyRecord(writer, { shape: 1, clock: 2 }, state, codec);
+    assert.deepEqual(readKeyRecord('k', writer.view(), codec), state);
+    const values = codec.decode(writer.view().subarray(19)) as unknown[][][];
+    assert.deepEqual([writer.view()[0], values.length, values[0]?.[0]?.[7]], [1, 9, state.superseded]);
+  });
+
   it('are woken in the order of their times', () => {
     const list = new WakeList();
     const times = Array.from({ length: 1000 }, () => 50 * random.below(300));

@@ -59,6 +59,10 @@ describe('the owner of a rule after a stall', () => {
     for (const seed of [835, 2045]) assert.deepEqual((await rulesScenario.run(seed)).faults, []);
   });
 
+  it('does not clear an alarm again that the next owner has cleared', async () => {
+    assert.deepEqual((await rulesScenario.run(31_001_205)).faults, []);
+  });
+
   it('gets its keys back only when it can serve them @slow', async () => {
     const { cluster, measureMs, owner } = await start(['b', 'c']);
     cluster.network.machine('b').loop.pause(6500);
