@@ -108,8 +108,9 @@ export interface PlacementRole {
   loaded?(slot: number): void;
   /**
    * Called so that the module writes the state of a slot that it has only in memory. It MUST NOT throw. It is called in
-   * two situations: before a handover, when no call is running, and after a partition in which the slot had two owners,
-   * before this node yields to the other one.
+   * three situations: before a handover, when no call is running; after a partition in which the slot had two owners,
+   * before this node yields to the other one; and, unless the role is strict, before this node releases the slot because
+   * its lease is over, as after a stall.
    */
   flush?(slot: number): void;
   /**

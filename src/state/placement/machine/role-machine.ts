@@ -205,6 +205,8 @@ export class RoleMachine {
     for (const slot of this.context.slots) {
       slot.takeover = undefined;
       if (slot.ownership === undefined) continue;
+      // This node has not failed, so the state that it has only in memory must reach the next term.
+      if (slot.ownership.strict === undefined) this.context.effects.flush?.(slot.index);
       // This node tries to take the slot again whatever its rank, and its unconfirmed changes wait for that term.
       slot.carriedOverChanges = slot.ownership.pendingConfirmations.splice(0);
       slot.takesOverAtAnyRank = true;

@@ -63,6 +63,10 @@ describe('the owner of a rule after a stall', () => {
     assert.deepEqual((await rulesScenario.run(31_001_205)).faults, []);
   });
 
+  it('keeps its unwritten events if its lease is over', async () => {
+    assert.deepEqual((await rulesScenario.run(31_012_345)).faults, []);
+  });
+
   it('gets its keys back only when it can serve them @slow', async () => {
     const { cluster, measureMs, owner } = await start(['b', 'c']);
     cluster.network.machine('b').loop.pause(6500);
