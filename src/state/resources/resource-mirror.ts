@@ -27,6 +27,8 @@ const firstResponseMs = 3000;
 const catchUpTimeoutMs = 10_000;
 const watchRetryDelayMs = 1000;
 const saveRetryDelayMs = 2000;
+/** Time that the voters get to start before their absence is logged. Other nodes may be faster in any restart. */
+const votersStartMs = 30_000;
 
 /**
  * A node's local replica of the resources, the YAML documents that the cluster runs. It watches their keys in the
@@ -43,6 +45,10 @@ export class ResourceMirror {
   readonly #valuesByPath = new Map<string, string>();
   #log = new ResourceLog();
   #error: ClusterError | undefined;
+  /** Whether an error was logged since `#error` was last cleared. */
+  #hasLoggedError = false;
+  /** When the watch first found no voters, unless the registry has responded since then. */
+  #votersMissingSince: number | undefined;
   /** The registry revision that `#valuesByPath` reflects, or -1 before the first event of the watch. */
   #seenRevision = -1;
   /** The registry revision of the head key, or 0 if it does not exist. Writes are conditional on it. */
@@ -131,14 +137,23 @@ export class ResourceMirror {
     const watch = registry.watch(resourceRoot).subscribe({
       next: (event) => this.#applyEvent(event),
       error: (error: unknown) => {
-        this.#fail(explainMissingRegistry(error));
+        this.#onWatchError(ClusterError.from(error, 'internal'));
         this.#stopWatch = clock.setTimer(after(clock.now(), watchRetryDelayMs), () => this.#watch());
       },
     });
     if (!watch.closed) this.#stopWatch = () => watch.unsubscribe();
   }
 
+  #onWatchError(error: ClusterError): void {
+    if (error.code !== 'not-found') return this.#fail(error);
+    const now = this.#deps.clock.now();
+    this.#votersMissingSince ??= now;
+    if (now - this.#votersMissingSince < votersStartMs) this.#error = explainMissingRegistry(error);
+    else this.#fail(explainMissingRegistry(error));
+  }
+
   #applyEvent(event: RegistryEvent): void {
+    this.#votersMissingSince = undefined;
     const isSnapshot = event.type === 'snapshot';
     if (isSnapshot) {
       this.#valuesByPath.clear();
@@ -185,6 +200,7 @@ export class ResourceMirror {
       }
       this.#log = log;
       this.#error = undefined;
+      this.#hasLoggedError = false;
     } catch (error) {
       this.#fail(error);
     }
@@ -192,7 +208,8 @@ export class ResourceMirror {
   }
 
   #fail(error: unknown): void {
-    if (this.#error === undefined) {
+    if (!this.#hasLoggedError) {
+      this.#hasLoggedError = true;
       this.#deps.logger.error('resources cannot be read; those already running continue', { error });
     }
     this.#error = ClusterError.from(error, 'internal');

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { ClusterError } from '../../../src/base/errors.js';
+import { silentLogger } from '../../../src/base/logger.js';
 import { findOpening } from '../../../src/host/readiness.js';
 import type { ResourceKind } from '../../../src/host/resource-kind.js';
 import { fillStore } from '../../fill-store.js';
@@ -217,6 +218,28 @@ describe('resources on their nodes', function () {
     const late = await plant.add('c', client);
     await plant.settle(late.startup.whenReady());
     assert.ok(late.parts.access.accounts.has('e'));
+  });
+
+  it('log an error for voters that stay away, but not for those that only start later', async () => {
+    const errors: string[] = [];
+    const logger = { ...silentLogger, error: (message: string) => void errors.push(message) };
+    const voter = { data: 'data', registry: true };
+    const client = { data: 'data', registry: false };
+    const plant = await Plant.of({ b: voter, a: client });
+    await plant.apply('{ kind: role, name: r }');
+    await plant.pass(1000);
+    const restartClientAlone = async (): Promise<void> => {
+      plant.failPower();
+      await plant.add('a', { ...client, logger });
+      await plant.pass(20_000);
+    };
+    await restartClientAlone();
+    await plant.add('b', voter);
+    await plant.pass(60_000);
+    assert.deepEqual(errors, []);
+    await restartClientAlone();
+    await plant.pass(60_000);
+    assert.deepEqual(errors, ['resources cannot be read; those already running continue']);
   });
 
   it('say what to add to a cluster without a registry', async () => {
