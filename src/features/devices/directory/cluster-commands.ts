@@ -180,12 +180,16 @@ export class ClusterCommands {
     return canBeQueued(outcome) && signal?.aborted !== true ? this.#enqueue(name, order, keepMs) : outcome;
   }
 
-  async #send(name: string, command: Command): Promise<DeviceCommandOutcome> {
+  /** `holder` is a node that has just taken a command for the device. It is tried before the record, which may hang. */
+  async #send(name: string, command: Command, holder?: string): Promise<DeviceCommandOutcome> {
     const { order, signal } = command;
     if (this.#queues.has(name)) return this.#wait(name, command);
     const localDevice = this.#localDevices.find(name);
-    const localOutcome = localDevice && (await this.#sendLocally(localDevice, order, signal));
-    if (localOutcome !== undefined) return this.#waitIfNotReady(name, command, localOutcome);
+    const directOutcome =
+      holder === undefined
+        ? localDevice && (await this.#sendLocally(localDevice, order, signal))
+        : await this.#sender.sendTo(holder, name, order, signal);
+    if (directOutcome !== undefined) return this.#waitIfNotReady(name, command, directOutcome);
     const { claim } = await this.#read(name);
     if (this.#queues.has(name)) return this.#wait(name, command);
     // If the read has left no time to wait, the sender still finds a device that has returned.
@@ -245,6 +249,7 @@ export class ClusterCommands {
     this.#queues.set(name, queue);
     let polls = 0;
     let isPolling = false;
+    let reachedHolder: string | undefined;
     do {
       if (!isPolling) void this.#poll(name, queue, polls++);
       const { claim, holder }: DeviceLocation = (await queue.locations.next()).value ?? {};
@@ -265,6 +270,7 @@ export class ClusterCommands {
           : this.#sender.sendTo(holder, name, order, signal).then((outcome) => outcome ?? queue.unsent);
       if (!(await endsInTime(clock, refusalMsMax, sending)) || !canBeQueued(await sending)) {
         oldest.resolve(sending);
+        reachedHolder = holder;
         break;
       }
       queue.unsent = await sending;
@@ -272,7 +278,9 @@ export class ClusterCommands {
       this.#expire(queue);
     } while (queue.commands.length > 0);
     this.#queues.delete(name);
-    for (const command of queue.commands.splice(0)) command.resolve(this.#send(name, this.#withTimeLeft(command)));
+    for (const command of queue.commands.splice(0)) {
+      command.resolve(this.#send(name, this.#withTimeLeft(command), reachedHolder));
+    }
   }
 
   async #poll(name: string, queue: WaitQueue, polls: number): Promise<void> {

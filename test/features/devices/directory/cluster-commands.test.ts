@@ -53,6 +53,30 @@ describe('a command for a device that is expected back', () => {
     assert.deepEqual(endsOf(results), ['replied']);
   });
 
+  it('follows the waiting commands within its timeout while its record is unavailable', async () => {
+    const { fleet, cluster, send, sendToAll } = await startWithAwaitedDevices();
+    const earlier = [10_000, 9000].flatMap((timeoutMs) => names.map((name) => send(name, timeoutMs)));
+    await cluster.pass(1000);
+    cluster.kill('n2', 'silent');
+    for (const name of names) fleet.connect('n3', name).subscribe();
+    await cluster.pass(50);
+    const results = await sendToAll(300);
+    assert.deepEqual(
+      results.filter(({ tookMs }) => tookMs > 300),
+      [],
+    );
+    assert.deepEqual(endsOf([...results, ...(await cluster.settle(Promise.all(earlier)))]), ['replied']);
+  });
+
+  it('keeps its place in a burst that reaches the device before its record does', async () => {
+    const { fleet, cluster, send } = await startWithAwaitedDevices();
+    fleet.connect('n2', 'p/d0').subscribe();
+    const timeoutsMs = Array.from({ length: 10 }, (_, n) => 200 + n);
+    const results = await cluster.settle(Promise.all(timeoutsMs.map((timeoutMs) => send('p/d0', timeoutMs))));
+    assert.deepEqual(endsOf(results), ['replied']);
+    assert.deepEqual(fleet.received, timeoutsMs);
+  });
+
   it('fails as offline within its timeout if no node has the device', async () => {
     const { sendToAll } = await startWithAwaitedDevices();
     const results = await sendToAll(300);
