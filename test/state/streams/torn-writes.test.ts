@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { must } from '../../../src/base/assert.js';
+import { ClusterError } from '../../../src/base/errors.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
+import { HeldStream } from '../../../src/state/streams/replication/held-stream.js';
 import type { DiskBackup } from '../../../src/testing/sim-disk.js';
 import { ReplicaCluster } from './replica-cluster.js';
 
@@ -70,7 +73,10 @@ async function readOrders(node: string): Promise<readonly unknown[]> {
 }
 
 describe('a stream whose last write has a hole', () => {
-  afterEach(() => lab.stop(...lab.cluster.running));
+  afterEach(() => {
+    mock.restoreAll();
+    return lab.stop(...lab.cluster.running);
+  });
 
   it('gets the records of the hole from its edge again, and none twice', async () => {
     await begin(['a'], {});
@@ -137,6 +143,28 @@ describe('a stream whose last write has a hole', () => {
     lab.cluster.kill('a', 'reset');
     await lab.cluster.pass(15_000);
     assert.deepEqual(await lab.read('b'), ['first', one, two, three]);
+  });
+
+  it('does not count a follower whose leader has failed to send the records of the hole', async () => {
+    await begin(['a', 'b'], { copies: 2 });
+    const disks = await transferUntilWrittenOn('b', ['a']);
+    destroy(disks.get('b'), two);
+    crashWith(disks);
+    const reads = mock.method(HeldStream.prototype, 'read').mock;
+    reads.mockImplementationOnce(() => Promise.reject(new ClusterError('unavailable', 'the first read fails')));
+    await restart('a', 'b');
+    lab.cluster.kill('a', 'reset');
+    await lab.cluster.pass(15_000);
+    assert.deepEqual(await lab.read('b'), ['first', one, two, three]);
+  });
+
+  it('lets a follower follow if its leader has the same hole', async () => {
+    await begin(['a', 'b'], { strict: true });
+    const disks = await transferUntilWrittenOn('b', ['a']);
+    for (const name of ['a', 'b']) destroy(disks.get(name), two);
+    crashWith(disks);
+    await restart('a', 'b');
+    assert.equal((await lab.append('a', 'later')).copies, 2);
   });
 
   it('waits for a replica that has the records of the hole, so that the edge does not add them twice', async () => {

@@ -276,11 +276,12 @@ export class HeldStream {
 
   /**
    * Before this node follows, fetches the records of a hole in its last write. The leader takes the end of the log as
-   * proof that this node has all earlier records, and confirms them.
+   * proof that this node has all earlier records, and confirms them. So it rejects if the hole stays because `leader` has
+   * not responded.
    */
-  async repairTornWrite(): Promise<void> {
+  async repairTornWrite(leader: string): Promise<void> {
     if (this.#tailHoleAt === undefined) return;
-    await this.repairs.check({ first: this.#tailHoleAt, next: this.log.end }, Infinity);
+    await this.repairs.check({ first: this.#tailHoleAt, next: this.log.end }, Infinity, leader);
     this.#tailHoleAt = undefined;
   }
 

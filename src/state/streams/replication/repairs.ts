@@ -62,10 +62,11 @@ export class Repairs {
 
   /**
    * Like `read`, but includes hidden records: those that a lowered retention has discarded, and that stay on disk for a
-   * grace period. Replicas exchange those too, because any replica may be the leader after a rollback.
+   * grace period. Replicas exchange those too, because any replica may be the leader after a rollback. A read rejects
+   * instead of returning a gap if the node `required` has not responded.
    */
-  readKept(from: number): LogReader {
-    return this.#withRepairs(readRetained(this.#log, from), (corrupt) => this.#fetch(corrupt));
+  readKept(from: number, required?: string): LogReader {
+    return this.#withRepairs(readRetained(this.#log, from), (corrupt) => this.#fetch(corrupt, required));
   }
 
   /**
@@ -101,11 +102,11 @@ export class Repairs {
     }
   }
 
-  /** Reads and repairs about `bytesMax` from the beginning of a range. */
-  async check({ first, next }: SequenceRange, bytesMax: number): Promise<CheckedRange> {
+  /** Reads and repairs about `bytesMax` from the beginning of a range. See `readKept` for `required`. */
+  async check({ first, next }: SequenceRange, bytesMax: number, required?: string): Promise<CheckedRange> {
     const limit = Math.min(next, this.#log.end);
     const damaged: SequenceRange[] = [];
-    const reader = this.readKept(first);
+    const reader = this.readKept(first, required);
     try {
       for (let bytes = 0; reader.position < limit && bytes < bytesMax;) {
         const batches = await reader.next(Math.min(bytesMax, updateBytes));
@@ -193,13 +194,17 @@ export class Repairs {
     return stored ?? [];
   }
 
-  async #fetch(corrupt: SequenceRange): Promise<readonly LogBatch[]> {
-    const results = await Promise.allSettled(this.#parts.dataNodes().map(({ name }) => this.#fetchFrom(name, corrupt)));
+  async #fetch(corrupt: SequenceRange, required?: string): Promise<readonly LogBatch[]> {
+    const nodes = this.#parts.dataNodes();
+    const results = await Promise.allSettled(nodes.map(({ name }) => this.#fetchFrom(name, corrupt)));
     // A node that does not respond is tried again by the next reader, and by the background check.
     const responses = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
     if (this.#isClosed) return [];
     const records = responses.map(leadingRecords).find((batches) => batches.length > 0);
     if (records !== undefined) return (await this.#withLog((log) => this.#store(log, corrupt.first, records))) ?? [];
+    // A node of an earlier release always rejects the call, so it cannot be required.
+    const requiredResult = results[nodes.findIndex(({ name, isCurrent }) => name === required && isCurrent)];
+    if (requiredResult?.status === 'rejected') throw requiredResult.reason;
     // No replica has the first record. Report the range only up to the earliest end of their gaps, because that replica
     // may have the records after it.
     const lost = {

@@ -246,7 +246,7 @@ export class StreamReplica {
         await this.#delete();
         throw this.#createRefusalError();
       }
-      await this.#held.repairTornWrite();
+      await this.#held.repairTornWrite(leader);
       this.#standby?.stop();
       this.#endVacancy();
       this.#session = { id: session, home: leader, isNew: true };
