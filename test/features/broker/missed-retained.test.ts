@@ -133,4 +133,21 @@ describe('the subscribers of a broker that was removed from the cluster get the 
     await brokers.cluster.pass(20_000);
     assert.deepEqual(received(watcher), ['state/before=1 retained', 'state/after=1', 'state/during=1']);
   });
+
+  it('and a broken link repeats nothing that the receiver has delivered and forgotten @slow', async () => {
+    const brokers = await startBrokers();
+    const watcher = await watch(brokers, 'c');
+    // Each publisher remembers all of its long topics, but together they exceed the memory of the receiver.
+    for (const node of ['a', 'b']) {
+      const device = await connect(brokers, node, { clientId: `device-${node}`, clean: true });
+      for (const [index, number] of numbers(2500).entries()) {
+        device.publish(`state/${node}/${number.padEnd(900, 'x')}`, number, 1, { retain: true });
+        if (index % 100 === 99) await brokers.cluster.pass(100);
+      }
+    }
+    assert.equal(watcher.messages.length, 5000);
+    brokers.cluster.node('a').parts.links().findLink('c')?.close('reset');
+    await brokers.cluster.pass(20_000);
+    assert.equal(watcher.messages.length, 5000);
+  });
 });

@@ -112,6 +112,8 @@ export class RetainedCatchUp {
     const { clock, retained, busRoutes, reports } = this.#deps;
     const { topic, hash, at } = change;
     const last = this.#delivered.find(topic);
+    // The change may have been delivered and forgotten, and QoS 0 and 2 allow no duplicates.
+    if (last === undefined && at <= this.#delivered.droppedUntil + transitMsMax) return undefined;
     const period = { after: last?.hash === hash ? last.at : Number.NEGATIVE_INFINITY, until: at };
     if (!busRoutes.hasSubscriptionFrom(period, topic)) return undefined;
     let stored: Message;
@@ -143,6 +145,8 @@ export class RetainedCatchUp {
 
 /** The pause before each round of checks. The last round follows the merge. */
 const roundPausesMs = [0, 2000, mergedMs];
+/** The time of a change is computed from its age, so it is too late by the transit time of the announcement. */
+const transitMsMax = 500;
 /** Topics that are read concurrently. It is far below the default queue limit of a session. */
 const batchTopicsMax = 32;
 /** Minimum pause after a batch, and the poll interval of the wait for its subscribers. */
