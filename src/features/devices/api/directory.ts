@@ -8,8 +8,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { checkUsable } from '../../../host/running-node.js';
 import type { Devices, ReadDeviceHistory } from '../api.js';
-import type { NodeDevices, DesiredStateParts } from '../directory/node-devices.js';
-import type { RunningDesiredState } from '../desired/desired-state-loader.js';
+import type { DesiredStateCode, NodeDevices } from '../directory/node-devices.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 
 /** The directory of a running node. */
@@ -25,9 +24,7 @@ export const devicesRef: FeatureRef<RunningDevices, Devices> = { name: 'devices'
 export const bridgeHistory: ExtensionPoint<(bridge: string) => ReadDeviceHistory> = { name: 'history of devices' };
 
 /** Extension point that starts desired state, so that a cluster without desired values never loads that code. */
-export const desiredStateExtension: ExtensionPoint<(parts: DesiredStateParts) => RunningDesiredState> = {
-  name: 'wanted state',
-};
+export const desiredStateExtension: ExtensionPoint<DesiredStateCode> = { name: 'wanted state' };
 
 /** The API that programs get as `node.devices`. */
 export function devicesOf(node: HostNode): Devices {

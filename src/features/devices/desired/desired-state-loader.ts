@@ -10,11 +10,18 @@ import { type DirectoryContext, reportRetry } from '../directory/directory-conte
  */
 export const desiredRole = 'wanted-state';
 
+/** The arguments of `devices.want`, not yet validated. */
+export interface DesiredRequest {
+  readonly target: unknown;
+  readonly values: unknown;
+  readonly options: WantOptions;
+}
+
 /** Desired state on a node that has loaded it. */
 export interface RunningDesiredState {
   /** Resolves when the desired values have been read for the first time. Never rejects. */
   readonly firstRead: Promise<void>;
-  setDesired(target: unknown, values: unknown, options: WantOptions): Promise<WantedValues>;
+  setDesired(request: DesiredRequest): Promise<WantedValues>;
   removeDesired(target: unknown): Promise<boolean>;
   /** Lists the desired values of a target or, without a target, of all products and labels of the tenant. */
   list(target: unknown, tenant: string | undefined): Promise<readonly WantedValues[]>;

@@ -4,9 +4,9 @@ import { findTenant } from '../../../base/tenant-names.js';
 import { createSerializer } from '../../../base/time/serializer.js';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
 import type { FeatureHost } from '../../../host/feature.js';
-import type { WantedValues, WantOptions } from '../api.js';
+import type { WantedValues } from '../api.js';
 import { type Products, productsOf } from '../api/node-products.js';
-import type { DesiredStateParts } from '../directory/node-devices.js';
+import type { DesiredStateCode, DesiredStateParts } from '../directory/node-devices.js';
 import { Rounds } from '../directory/rounds.js';
 import { DesiredCache } from './desired-cache.js';
 import {
@@ -15,8 +15,9 @@ import {
   emptySpec,
   type DesiredSpec,
   type DesiredChange,
+  type Values,
 } from './machine/desired-spec.js';
-import type { RunningDesiredState } from './desired-state-loader.js';
+import type { DesiredRequest, RunningDesiredState } from './desired-state-loader.js';
 import { DesiredReconciler } from './desired-reconciler.js';
 import {
   checkByModels,
@@ -30,12 +31,40 @@ import {
 import { DesiredTable } from './desired-table.js';
 import { deviceMetrics } from '../device-metrics.js';
 
-/**
- * Returns the factory with which the device directory starts desired state. The feature loader imports this file on
- * first use.
- */
-export function createExtension(host: FeatureHost): (parts: DesiredStateParts) => RunningDesiredState {
-  return (parts) => new NodeDesiredState(host, parts);
+/** Returns the code with which the device directory starts desired state. This file is imported on first use. */
+export function createExtension(host: FeatureHost): DesiredStateCode {
+  return {
+    checkFirstRequest: async (parts, request) => {
+      const { target, change } = checkRequest(request, productsOf(host), parts);
+      checkSize(applyDesiredChange(emptySpec, change, 0).values);
+      if (target.kind !== 'device') return;
+      const { entry, claim: lastConnection } = (await parts.owner.call(target.name, 'get', {})).record;
+      if (entry === undefined && lastConnection === undefined) throw unknownDeviceError(target.name);
+    },
+    start: (parts) => new NodeDesiredState(host, parts),
+  };
+}
+
+/** Runs the checks that need no stored state. */
+function checkRequest(
+  request: DesiredRequest,
+  products: Products,
+  { deps }: DesiredStateParts,
+): { readonly target: Target; readonly change: DesiredChange & { readonly values: Values } } {
+  const target = toTarget(request.target);
+  checkNoNestedTenant(target);
+  const change = toChange(request.values, request.options);
+  checkByModels(target, change.values, products);
+  const outdatedNodes = deps.holders.listWithoutDesiredState();
+  if (outdatedNodes.length > 0) {
+    const text = `the devices of ${outdatedNodes.join(', ')} would not get desired values: upgrade these nodes first`;
+    throw new ClusterError('incompatible', text);
+  }
+  return { target, change };
+}
+
+function unknownDeviceError(name: string): ClusterError {
+  return new ClusterError('not-found', `the cluster knows no device ${name}; add it with scalebus device put`);
 }
 
 const restoreBatchSize = 64;
@@ -82,16 +111,8 @@ class NodeDesiredState implements RunningDesiredState {
     this.#metrics = new CounterMetrics(host.parts, () => [deviceMetrics.wantedWaiting.reading(this.#reconciler.size)]);
   }
 
-  async setDesired(rawTarget: unknown, values: unknown, options: WantOptions): Promise<WantedValues> {
-    const target = toTarget(rawTarget);
-    checkNoNestedTenant(target);
-    const change = toChange(values, options);
-    checkByModels(target, change.values, this.#products);
-    const outdatedNodes = this.#parts.deps.holders.listWithoutDesiredState();
-    if (outdatedNodes.length > 0) {
-      const text = `the devices of ${outdatedNodes.join(', ')} would not get desired values: upgrade these nodes first`;
-      throw new ClusterError('incompatible', text);
-    }
+  async setDesired(request: DesiredRequest): Promise<WantedValues> {
+    const { target, change } = checkRequest(request, this.#products, this.#parts);
     if (target.kind === 'device') await this.#register(target.name);
     const { wish } = await this.#change(target, change);
     const unlisted = listUnlisted(target, change.values, this.#products);
@@ -162,9 +183,7 @@ class NodeDesiredState implements RunningDesiredState {
   ): Promise<{ readonly wish: DesiredSpec; readonly isChanged: boolean }> {
     const { context, owner, deps } = this.#parts;
     const before = owner.records.read(name);
-    if (before.entry === undefined && change.values !== undefined) {
-      throw new ClusterError('not-found', `the cluster knows no device ${name}; add it with scalebus device put`);
-    }
+    if (before.entry === undefined && change.values !== undefined) throw unknownDeviceError(name);
     const current = before.wish ?? emptySpec;
     // The timestamp must not precede the last removal of the device (`removed`, in microseconds), or a merge after a
     // partition would drop the values.

@@ -46,6 +46,7 @@ import type {
   WantOptions,
 } from '../api.js';
 import {
+  type DesiredRequest,
   type RunningDesiredState,
   DesiredStateLoader,
   desiredUnavailableError,
@@ -86,7 +87,14 @@ export interface NodeDevicesDeps extends OwnerDeps {
   readonly durable: { readonly publisher: Sinks; readonly store: StateStore; readonly log: ValueLog } | undefined;
   /** Returns the `registeredDevicesMax` of a tenant. */
   readonly findRegisteredMax: (tenant: string) => number | undefined;
-  readonly loadDesiredState: () => Promise<(parts: DesiredStateParts) => RunningDesiredState>;
+  readonly loadDesiredState: () => Promise<DesiredStateCode>;
+}
+
+/** The desired state module. Loading it has no effect on the cluster. */
+export interface DesiredStateCode {
+  /** Rejects if the cluster would refuse the request, given that it has no desired values yet. Changes nothing. */
+  readonly checkFirstRequest: (parts: DesiredStateParts, request: DesiredRequest) => Promise<void>;
+  readonly start: (parts: DesiredStateParts) => RunningDesiredState;
 }
 
 /** The parts of the directory that the desired state module uses. */
@@ -127,6 +135,7 @@ export class NodeDevices implements Devices {
   readonly #context: DirectoryContext;
   readonly #deps: NodeDevicesDeps;
   readonly #owner: DirectoryOwner;
+  readonly #desiredParts: DesiredStateParts;
   readonly #commands: ClusterCommands;
   readonly #edgeHandovers: EdgeHandovers;
   readonly #watches = new Set<DeviceWatch>();
@@ -139,10 +148,11 @@ export class NodeDevices implements Devices {
     this.desiredLoader = new DesiredStateLoader(context, async () => {
       // The owner of a record compares its values with the desired ones, so the record must follow the reports.
       void this.host.localDevices.outbox.endCheckpoints();
-      const start = await deps.loadDesiredState();
-      return () => start({ context, deps, owner: this.#owner, put: (name) => this.put(name) });
+      const { start } = await deps.loadDesiredState();
+      return () => start(this.#desiredParts);
     });
     this.#owner = new DirectoryOwner(context, deps, this.desiredLoader);
+    this.#desiredParts = { context, deps, owner: this.#owner, put: (name) => this.put(name) };
     this.queries = this.#owner.queries;
     this.#sources = { context, owners: this.#owner, holders: deps.holders };
     this.#registrations = new Registrations({ ...this.#sources, owners: this.#owner }, deps.findRegisteredMax);
@@ -206,10 +216,15 @@ export class NodeDevices implements Devices {
   }
 
   async want(target: string, values: WantedValues['values'], options: WantOptions = {}): Promise<WantedValues> {
-    // The owners must not compare desired values with old ones. So no node loads desired state for its first use until
-    // the values that wait for a checkpoint are written, and later requests need not wait.
-    if (!this.desiredLoader.isOpen) await this.#deps.holders.endCheckpoints();
-    return (await this.desiredLoader.open()).setDesired(target, values, options);
+    const request = { target, values, options };
+    if (!this.desiredLoader.isOpen) {
+      // The first use of desired state ends the checkpoints on all nodes for good, which a refused request must not do.
+      await (await this.#deps.loadDesiredState()).checkFirstRequest(this.#desiredParts, request);
+      // The owners must not compare desired values with old ones. So no node starts desired state for its first use
+      // until the values that wait for a checkpoint are written, and later requests need not wait.
+      await this.#deps.holders.endCheckpoints();
+    }
+    return (await this.desiredLoader.open()).setDesired(request);
   }
 
   async unwant(target: string): Promise<boolean> {

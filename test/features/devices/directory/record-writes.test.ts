@@ -229,6 +229,27 @@ describe('the writes of device records in a cluster with replication @slow', fun
     assert.deepEqual([await countInSync(), fleet.received.length], [0, ids.length]);
   });
 
+  it('still wait for a checkpoint after desired values were refused', async () => {
+    await start();
+    const text = 'kind: product\nname: q\nproperties: { level: { type: number } }';
+    await cluster.settle(cluster.node('a').resources.apply([{ file: 'q.yaml', text }]));
+    await connect();
+    takeWrites();
+    const tooMany = Object.fromEntries(Array.from({ length: 65 }, (_, at) => [`value${at}`, at]));
+    for (const [code, target, values, options] of [
+      ['invalid-value', 'p', { level: 1 }, {}],
+      ['invalid-value', 'p/*', {}, {}],
+      ['invalid-value', 'q/*', { level: 'high' }, {}],
+      ['invalid-options', 'p/*', { level: 1 }, { tolerance: -1 }],
+      ['too-large', 'p/*', tooMany, {}],
+      ['not-found', 'p/unknown', { level: 1 }, {}],
+    ] as const) {
+      await assert.rejects(cluster.settle(cluster.node('a').devices.want(target, values, options)), { code });
+    }
+    await report({ level: 1 });
+    assert.equal(takeWrites().records, 0);
+  });
+
   it('follow the reports while a node does not support checkpoints', async () => {
     await start([...names, 'd'], (name) => (name === 'd' ? { copies: undefined } : {}));
     await connect();
