@@ -1,4 +1,5 @@
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../base/clock.js';
+import { nextOnGrid } from '../../../base/time/grid.js';
 
 /**
  * Called with a name that is due. It may process other names too, and then returns the total count, which is at most
@@ -9,7 +10,10 @@ export type OnDue = (name: string, capacity: number) => number | void;
 /** The timing of a `DelayedNames`. */
 export interface Delays {
   readonly delayMs: number;
-  /** Minimum time between two releases, so that the names that become due in this time are released together. */
+  /**
+   * Names that become due in quick succession are released together, at multiples of this time on the wall clock. All
+   * nodes then release theirs at the same moments, so the receivers share their writes and syncs among all of them.
+   */
   readonly gapMs: number;
   /** Time until the next release after one that has reached its limit of `namesPerGap` names. */
   readonly backlogGapMs: number;
@@ -57,14 +61,19 @@ export class DelayedNames {
     let capacity = namesPerGap;
     for (const [name, dueAt] of this.#dueAt) {
       if (dueAt > now || capacity === 0) {
-        const gapMs = dueAt > now ? this.#delays.gapMs : this.#delays.backlogGapMs;
-        this.#cancel = this.#clock.setTimer(after(now, Math.max(gapMs, dueAt - now)), () => this.#release());
+        this.#cancel = this.#clock.setTimer(this.#findNextRelease(now, dueAt), () => this.#release());
         return;
       }
       this.#dueAt.delete(name);
       capacity -= this.#onDue(name, capacity) ?? 1;
     }
     this.#cancel = undefined;
+  }
+
+  #findNextRelease(now: MonotonicMs, dueAt: MonotonicMs): MonotonicMs {
+    const { gapMs, backlogGapMs } = this.#delays;
+    if (dueAt <= now) return after(now, backlogGapMs);
+    return dueAt - now >= gapMs ? dueAt : nextOnGrid(this.#clock, gapMs);
   }
 }
 
