@@ -343,20 +343,19 @@ function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): P
   if (matching.length === 0) return emptyRoute;
   const peers = new Set<Peer>();
   const lanes: { peer: Peer; key: string }[] = [];
-  const groups = new Map<string, { strategy: CurrentGroupStrategy; members: Map<Peer, GroupInterest> }>();
-  const memberLanes: { peer: Peer; group: string; lane: RouteLane }[] = [];
+  const groupRows: PeerInterest[] = [];
   for (const row of matching) {
     if (row.kind === 'lane') {
-      const { peer, key, interest } = row;
-      if (interest.group === undefined) lanes.push({ peer, key });
-      else memberLanes.push({ peer, group: interest.group, lane: new MemberLane(peer, key, interest.group) });
+      if (row.interest.group === undefined) lanes.push({ peer: row.peer, key: row.key });
+      else groupRows.push(row);
     } else if (row.kind !== 'pattern') peers.add(row.peer);
     else {
       if (row.interest.plain > 0 && matchesPartitions(row.interest, topic)) peers.add(row.peer);
-      for (const group of row.interest.groups) addMember(groups, row.peer, group);
+      if (row.interest.groups.length > 0) groupRows.push(row);
     }
   }
-  if (peers.size + lanes.length + groups.size === 0) return emptyRoute;
+  const groups = findGroups(groupRows);
+  if (peers.size + lanes.length + groups.length === 0) return emptyRoute;
   // The topic's id on the wire (`number`) is 0 until the event encoder assigns one.
   return {
     empty: false,
@@ -365,22 +364,55 @@ function buildRoute(rows: readonly PeerInterest[], topic: string | undefined): P
     number: 0,
     peers: [...peers],
     lanes,
-    groups: Array.from(groups, ([name, { strategy, members }]) => ({
-      name,
-      strategy,
-      hasOldName: [...members.values()].some(({ hasOldName }) => hasOldName === true),
-      nodes: Array.from(members, ([peer, interest]) => {
-        const peerLanes = memberLanes.filter((other) => other.peer === peer && other.group === name);
-        return new PeerMember(
-          peer,
-          'events',
-          interest,
-          peerLanes.map(({ lane }) => lane),
-        );
-      }),
-    })),
+    groups,
     wants: matching,
   };
+}
+
+/**
+ * The groups that were last built from a list of rows, by its first row. A rule has a member on every node and matches
+ * the topics of all devices, so their routes share these objects. A row that changes is replaced by a new object, which
+ * makes the lists differ.
+ */
+const groupsByFirstRow = new WeakMap<
+  PeerInterest,
+  { readonly rows: readonly PeerInterest[]; readonly groups: readonly PeerRouteGroup[] }
+>();
+
+function findGroups(rows: readonly PeerInterest[]): readonly PeerRouteGroup[] {
+  const [first] = rows;
+  if (first === undefined) return emptyRoute.groups;
+  const cached = groupsByFirstRow.get(first);
+  if (cached?.rows.length === rows.length && cached.rows.every((row, at) => row === rows[at])) return cached.groups;
+  const groups = buildGroups(rows);
+  groupsByFirstRow.set(first, { rows, groups });
+  return groups;
+}
+
+function buildGroups(rows: readonly PeerInterest[]): readonly PeerRouteGroup[] {
+  const groups = new Map<string, { strategy: CurrentGroupStrategy; members: Map<Peer, GroupInterest> }>();
+  const memberLanes: { peer: Peer; group: string; lane: RouteLane }[] = [];
+  for (const row of rows) {
+    if (row.kind === 'pattern') for (const group of row.interest.groups) addMember(groups, row.peer, group);
+    else if (row.kind === 'lane' && row.interest.group !== undefined) {
+      const { group } = row.interest;
+      memberLanes.push({ peer: row.peer, group, lane: new MemberLane(row.peer, row.key, group) });
+    }
+  }
+  return Array.from(groups, ([name, { strategy, members }]) => ({
+    name,
+    strategy,
+    hasOldName: [...members.values()].some(({ hasOldName }) => hasOldName === true),
+    nodes: Array.from(members, ([peer, interest]) => {
+      const peerLanes = memberLanes.filter((other) => other.peer === peer && other.group === name);
+      return new PeerMember(
+        peer,
+        'events',
+        interest,
+        peerLanes.map(({ lane }) => lane),
+      );
+    }),
+  }));
 }
 
 /**
