@@ -44,7 +44,10 @@ export function findPartitionMove(
  */
 function findLeaderMove(partitions: readonly PartitionReplicas[], nodes: readonly string[]): PartitionMove | undefined {
   const counts = countByNode(nodes, (node) => partitions.filter(({ leader }) => leader === node).length);
+  const countMin = Math.min(...counts.values());
   for (const [start, sourceCount] of counts) {
+    // Each node runs this check periodically, so a balanced cluster must not pay for a search from every node.
+    if (sourceCount - 2 < countMin) break;
     const reached = new Set([start]);
     for (const node of reached) {
       const steps = partitions.flatMap(({ leader, electable }, index) => {

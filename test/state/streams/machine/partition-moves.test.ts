@@ -69,6 +69,23 @@ describe('partition moves', () => {
     );
   });
 
+  it('need no search for a chain of transfers while the leaders are balanced', () => {
+    const nodes = Array.from({ length: 15 }, (_, at) => `n${at}`);
+    let reads = 0;
+    const all = nodes.map((leader, at) => {
+      const followers = [1, 2].map((step) => `n${(at + step) % nodes.length}`);
+      return {
+        leader,
+        followers,
+        get electable() {
+          reads += 1;
+          return followers;
+        },
+      };
+    });
+    assert.deepEqual([findPartitionMove(all, nodes, []), reads], [undefined, 0]);
+  });
+
   it('assign nothing to an excluded node, and no leadership to a follower that is not electable', () => {
     const all = Array.from({ length: 4 }, () => ({ leader: 'a', followers: ['b', 'c'], electable: ['c'] }));
     assert.equal(findPartitionMove(all, ['a', 'b'], []), undefined);
