@@ -85,7 +85,7 @@ export class SimBrokers {
 
   /** Like `start`, but it only waits until the ports are open. */
   async open(names: readonly string[], suffix = '', options: NodeOptions = {}): Promise<void> {
-    await this.cluster.settle(Promise.all(names.map((name) => this.#start(name, { ...options, name: name + suffix }))));
+    await this.cluster.settle(Promise.all(names.map((name) => this.launch(name, { ...options, name: name + suffix }))));
   }
 
   /** Lets time pass until `isStable`. */
@@ -97,9 +97,10 @@ export class SimBrokers {
   }
 
   /**
-   * Repeats the steps of `createMqttBroker`, which loads its modules in real time and so cannot run in a simulation.
+   * Starts one node, and resolves when its port is open. The caller must let time pass. It repeats the steps of
+   * `createMqttBroker`, which loads its modules in real time and so cannot run in a simulation.
    */
-  async #start(name: string, options: NodeOptions): Promise<void> {
+  async launch(name: string, options: NodeOptions = {}): Promise<void> {
     const node = await this.cluster.start(name, { ...this.#options, ...options });
     const { parts, bus } = node;
     const { clock, logger, deviceConnections: connections } = parts;
