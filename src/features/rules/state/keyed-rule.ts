@@ -160,7 +160,7 @@ export class KeyedRule {
     // A change query is a read-only call that asks the owner whether an event would change its key, to avoid a write.
     const queryTransport = quota === undefined && !storesEvents ? cluster?.changeQueries : undefined;
     const evaluateQuery = (events: readonly ForwardedEvent[]): ChangeQueryResult =>
-      deps.hasEventsAwaitingAttributes?.() === true || this.state.time.isStopped
+      deps.hasEventsAwaitingAttributes?.() === true || this.state.joinsLoaded !== undefined || this.state.time.isStopped
         ? []
         : this.state.evaluateQuery(events);
     this.#stopServingQueries = queryTransport?.serve(name, (bytes) => evaluateQuery(readEvents(deps.codec, bytes)));
@@ -244,18 +244,24 @@ export class KeyedRule {
     this.state.scheduleWrite();
   }
 
-  /**
-   * Fetches the latest values from before this node started. Events that this node receives wait for them. Never
-   * rejects.
-   */
+  /** Fetches the latest values from before this node started. Events and timers wait for them. Never rejects. */
   fetchLatest(): Promise<unknown> {
     const fetches = this.findSlotKeys().map(async (key) => {
       const [records] = await this.#callOwner<[[string, Uint8Array][]]>(key, ['latest']);
       this.state.adoptLatest(records);
     });
     const fetched = Promise.all(fetches).catch((error: unknown) => this.#deps.monitor.report(error));
-    this.holdEvents(fetched);
+    this.holdForJoins(fetched);
     return fetched;
+  }
+
+  /**
+   * Evaluates nothing on this node until `work` has loaded values for the `latest` joins. Each node loads its own, so
+   * an event also waits here if its sender already has them. The caller handles a rejection of `work`.
+   */
+  holdForJoins(work: Promise<unknown>): void {
+    this.state.awaitJoins(work);
+    this.holdEvents(work);
   }
 
   /** Holds back the events that this node receives until `work` has settled. The caller handles its rejection. */
@@ -451,7 +457,8 @@ export class KeyedRule {
   /**
    * Serves a call as the owner. After this node has taken over a key, it does not know which report the earlier owner
    * evaluated last, and so cannot tell whether a report is outdated. The call then first waits until that is recovered
-   * from the latest values of the device. Later calls for the slot wait behind it, to stay in order.
+   * from the latest values of the device. Events also wait for the values of the joins. Later calls for the slot wait
+   * behind such a call, to stay in order.
    */
   #handle({ key, slot: index, body }: OwnedCall): CallResult | Promise<CallResult> {
     const { codec } = this.#deps;
@@ -459,14 +466,11 @@ export class KeyedRule {
     const slot = must(state.slot(index), 'the slot of a call');
     const request = readList<OwnerRequest>(codec, body);
     const events = request[0] === 'events' ? readEvents(codec, request[2]) : [];
-    const recoveries = new Map<string, Promise<void>>();
-    for (const forwarded of events) {
-      if (!recoveries.has(forwarded.key) && state.mustRecoverPosition(slot, forwarded)) {
-        recoveries.set(forwarded.key, state.recoverPosition(slot, forwarded));
-      }
-    }
-    if (recoveries.size === 0 && slot.lastCall === undefined) return this.#run(slot, key, request, events);
-    const result = Promise.all([slot.lastCall, ...recoveries.values()])
+    // A fetch must not wait behind events, because those may be waiting for it.
+    if (request[0] === 'latest') return this.#run(slot, key, request, events);
+    const ready = events.length === 0 ? undefined : this.#prepare(slot, events);
+    if (ready === undefined && slot.lastCall === undefined) return this.#run(slot, key, request, events);
+    const result = Promise.all([slot.lastCall, ready])
       .finally(() => {
         if (slot.lastCall === settled) slot.lastCall = undefined;
       })
@@ -477,6 +481,22 @@ export class KeyedRule {
     const settled: Promise<unknown> = Promise.allSettled([result]);
     slot.lastCall = settled;
     return result;
+  }
+
+  /** Returns a promise if the events must wait for the values of the joins, or for the positions of their keys. */
+  #prepare(slot: OwnedSlot, events: readonly ForwardedEvent[]): Promise<unknown> | undefined {
+    const { state } = this;
+    // The check for a recovery evaluates the event, so it needs the joins too.
+    if (state.joinsLoaded !== undefined) {
+      return state.joinsLoaded.then(() => (state.slot(slot.index) === slot ? this.#prepare(slot, events) : undefined));
+    }
+    const recoveries = new Map<string, Promise<void>>();
+    for (const forwarded of events) {
+      if (!recoveries.has(forwarded.key) && state.mustRecoverPosition(slot, forwarded)) {
+        recoveries.set(forwarded.key, state.recoverPosition(slot, forwarded));
+      }
+    }
+    return recoveries.size === 0 ? undefined : Promise.all(recoveries.values());
   }
 
   #run(slot: OwnedSlot, key: string, request: OwnerRequest, events: readonly ForwardedEvent[]): CallResult {

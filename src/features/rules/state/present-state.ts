@@ -71,7 +71,8 @@ const quietFailuresMax = 3;
  *
  * The work runs in rounds: a first one soon after the start, another whenever this node gains a slot or a round fails,
  * and a last one after `lastRoundMs`. Only the last round evaluates devices that lost their node and may still
- * reconnect. No round runs while the rule is paused or has a backlog. A key that already has newer state is skipped.
+ * reconnect. No round runs while the rule is paused, has a backlog, or loads the values of its joins. A key that
+ * already has newer state is skipped.
  */
 export class PresentState {
   readonly #deps: PresentStateDeps;
@@ -116,7 +117,7 @@ export class PresentState {
     keyed.state.isRestoredAtStart = (event) => this.#isBackfilledState(event, 'stopping');
     if (this.#joinPatternTexts.length > 0) {
       const filled = Promise.resolve(fetched).then(() => this.#attempt(() => this.#fillJoins()));
-      keyed.holdEvents(endsInTime(clock, holdMs, filled));
+      keyed.holdForJoins(endsInTime(clock, holdMs, filled));
       void filled.then(() => this.#schedule(firstRoundMs));
     } else if (this.#alarmPatternTexts.length > 0) this.#schedule(firstRoundMs);
     if (this.#alarmPatternTexts.length > 0) {
@@ -168,7 +169,8 @@ export class PresentState {
       this.#alarmPatternTexts.length > 0 && this.#backfilledSlots?.has(slot) !== true;
     const isDue =
       isLast || this.#failureCount > 0 || this.#backfilledSlots === undefined || [...owned.keys()].some(isNew);
-    if (keyed.state.isPaused || keyed.state.hasBacklog || !isDue) return this.#schedule(firstRoundMs);
+    const { isPaused, hasBacklog, joinsLoaded } = keyed.state;
+    if (isPaused || hasBacklog || joinsLoaded !== undefined || !isDue) return this.#schedule(firstRoundMs);
     if (isLast) this.#stopDeferringEvents();
     const isDone = await this.#attempt(async () => {
       await this.#fillJoins();

@@ -103,7 +103,7 @@ const writeBytesMax = 8 * 1024 * 1024;
  * - An output is written together with the change that caused it, at the end of the turn. Its actions run only after
  *   that write is confirmed.
  * - Changes without an output are written after `writeAfterMs`, or earlier under memory pressure.
- * - No timer fires while the rule is paused or has a backlog.
+ * - No timer fires while the rule is paused, has a backlog, or loads the values of its joins.
  * - A change query (`evaluateQuery`) gets an outcome only from state that every later owner would find too.
  */
 export class RuleState {
@@ -122,6 +122,8 @@ export class RuleState {
   isDeferredToBackfill: ((event: RuleEvent) => boolean) | undefined = undefined;
   /** Set by `PresentState`: returns true for an event whose effect the backfill of the next start would restore. */
   isRestoredAtStart: ((event: RuleEvent) => boolean) | undefined = undefined;
+  /** Set while the values of the `latest` joins are loading. It never rejects. See `awaitJoins`. */
+  joinsLoaded: Promise<void> | undefined = undefined;
   readonly #deps: RuleStateDeps;
   readonly #effects: RuleEffects;
   readonly #timers: KeyTimers;
@@ -180,7 +182,7 @@ export class RuleState {
       ...deps,
       store: this.store,
       outbox: this.outbox,
-      isPaused: () => this.#pausedMs !== undefined || this.hasBacklog,
+      isPaused: () => this.#pausedMs !== undefined || this.hasBacklog || this.joinsLoaded !== undefined,
       changed: (nowMs) => this.#onTimer(nowMs),
     });
   }
@@ -594,6 +596,21 @@ export class RuleState {
   /** Schedules loading the keys, a few per turn of the event loop. A key that an event needs is loaded earlier. */
   scheduleLoad(): void {
     NodeTurn.of(this.#deps.clock).scheduleLoad(this.#loadSome);
+  }
+
+  /** Sets `joinsLoaded`, and so holds the timers, until `work` and the work of earlier calls has settled. */
+  awaitJoins(work: Promise<unknown>): void {
+    const loaded: Promise<void> = Promise.allSettled([this.joinsLoaded, work]).then(() => this.#onJoinsLoaded(loaded));
+    this.joinsLoaded = loaded;
+  }
+
+  #onJoinsLoaded(loaded: Promise<void>): void {
+    if (this.joinsLoaded !== loaded) return;
+    this.joinsLoaded = undefined;
+    // The events that have waited run first, because they may cancel a timer.
+    const graceEndMs = this.time.now() + timerGraceMs;
+    for (const slot of this.#deps.slots.values()) slot.quietUntilMs = Math.max(slot.quietUntilMs, graceEndMs);
+    this.#scheduleWake();
   }
 
   /** Adds the latest values that an owner has sent. They are decoded lazily, like keys. */
