@@ -123,6 +123,11 @@ export class SimHost {
     return this.#overflowCount;
   }
 
+  /** @internal How long the process stays blocked. Stalls and pauses that overlap add up. */
+  get busyMs(): number {
+    return Math.max(0, this.#busyUntil - this.#simulator.now());
+  }
+
   /** How long data that is sent now stays on the machine. */
   get ioDelayMs(): number {
     return Math.max(0, this.#ioBlockedUntil - this.#simulator.now());

@@ -25,8 +25,8 @@ export interface MembershipRunOptions {
  * three phases:
  * 1. Start all nodes of a random `MembershipPlan`.
  * 2. Inject the plan's disturbances at random times.
- * 3. Heal the network. Within `convergenceMs`, each running node must list exactly the running nodes as alive. That
- *    must still hold after `stableMs`, and gossip updates must then stop.
+ * 3. Heal the network, and wait until no node is blocked. Within `convergenceMs`, each running node must list exactly
+ *    the running nodes as alive. That must still hold after `stableMs`, and gossip updates must then stop.
  *
  * Throughout the run, `MembershipChecker` checks every event, and polls each node's member list every `pollIntervalMs`.
  * Node names and machines are tracked separately, because a restarted node may move to another machine.
@@ -79,7 +79,7 @@ export class MembershipRun {
    */
   get convergenceMs(): number {
     const { probePeriodMs, healthMax, gossipPeriodMs, reconnectPeriodMs } = this.#swim;
-    const { nodes, stallMaxMs } = this.plan;
+    const { nodes } = this.plan;
     const times = suspicionTimes(this.#swim, nodes);
     // Each node has a health score (Lifeguard) from 0 to `healthMax`, and its probe period is multiplied by the score
     // plus 1. Recovering from the worst score takes at most one such period at each score.
@@ -92,7 +92,7 @@ export class MembershipRun {
     // In each reconnect period, a node tries one of up to n lost addresses. It takes several rounds to find one that
     // responds.
     const reconnectMs = reconnectPeriodMs * nodes * 4;
-    return stallMaxMs + recoverMs + roundMs + suspicionDelayMs + times.maxMs + reconnectMs + gossipPeriodMs * 40;
+    return recoverMs + roundMs + suspicionDelayMs + times.maxMs + reconnectMs + gossipPeriodMs * 40;
   }
 
   get #seeds(): readonly string[] {
@@ -229,6 +229,10 @@ export class MembershipRun {
     faults.heal();
     faults.clearEdges();
     faults.setEverywhere(quietEdge);
+    // A stall, pause or I/O block cannot be cancelled. While it lasts, the others are right to remove the node, even if
+    // all still agree now.
+    const loops = [...this.#machineByNode.values()].map((host) => this.#sim.network.machine(host).loop);
+    await this.#sim.run(Math.max(0, ...loops.flatMap((loop) => [loop.busyMs, loop.ioDelayMs])));
     // Without a running seed, no node could find one that has moved.
     if (!this.#seeds.some((name) => this.#machineByNode.has(name))) {
       this.#sim.network.revive('n1');

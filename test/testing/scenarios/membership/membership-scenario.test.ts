@@ -22,6 +22,7 @@ const onceBroken: readonly { readonly seed: number; readonly was: string }[] = [
   { seed: 2384, was: 'metadata that changed while leaving brought the member back' },
   { seed: 138, was: 'two survivors of ten needed a second more than the floor that was derived' },
   { seed: 204, was: 'an answer to a pull gave old metadata the incarnation of a doubt' },
+  { seed: 31_002_524, was: 'the scenario took a node for healthy while two pauses in a row still held it' },
 ];
 
 describe('the membership scenario', () => {
@@ -54,6 +55,14 @@ describe('the membership scenario', () => {
     assert.equal(one.fingerprint, two.fingerprint);
     assert.deepEqual(one.counts, two.counts);
   }).timeout(120_000);
+
+  for (const kind of ['pause', 'stall', 'io-block'] as const) {
+    it(`waits for the end of a long ${kind} before it expects the nodes to agree`, async () => {
+      // The faults begin so close together that all nodes still agree when the network heals.
+      const plan = { nodes: 3, edge: {}, kinds: [kind], steps: 4, stepMaxMs: 100, stallMaxMs: 60_000 };
+      assert.deepEqual((await new MembershipRun(1, { plan }).run()).faults, []);
+    });
+  }
 
   for (const { seed, was } of onceBroken) {
     it(`still passes sim seed ${seed}: ${was} @slow`, async () => {
