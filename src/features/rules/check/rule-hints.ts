@@ -13,18 +13,35 @@ export function findHint(
 ): string | undefined {
   const missingFieldHint = findMissingFieldHint(counters, missingField);
   if (missingFieldHint !== undefined) return missingFieldHint;
-  const { in: eventCount = 0, filtered = 0, failed = 0, late = 0, unknown: missingFieldCount = 0 } = counters;
+  const { in: eventCount = 0, late = 0 } = counters;
   if (eventCount === 0 && from.length > 0) {
     return `no event has come on ${from.join(', ')}${explainSilence(from, topics)}`;
   }
   if (eventCount === 0) return undefined;
-  if (filtered === eventCount) return 'where was false for every event; scalebus rule tap shows the values';
-  if (filtered + failed === eventCount) return 'no event has passed; see the last failure';
-  if (filtered + failed + missingFieldCount === eventCount) {
-    return 'no event had the fields that the alarm reads; check their names';
-  }
+  const noOutputHint = findNoOutputHint(counters);
+  if (noOutputHint !== undefined) return noOutputHint;
   if (late > eventCount / 2) return 'most events were late; check that time gives milliseconds, or raise late';
   return findHintForPassed(counters);
+}
+
+/**
+ * Returns a hint if no event has been evaluated. A rule that starts also evaluates the stored latest values of devices,
+ * which count as evaluations but not in `in`. So a sum that equals `in` proves nothing by itself.
+ */
+function findNoOutputHint({
+  in: eventCount = 0,
+  filtered = 0,
+  failed = 0,
+  matched = 0,
+  out: outputCount = 0,
+  unknown: missingFieldCount = 0,
+}: Readonly<Record<string, number>>): string | undefined {
+  if (outputCount > 0 || matched > filtered + failed + missingFieldCount) return undefined;
+  if (filtered === eventCount) return 'where was false for every event; scalebus rule tap shows the values';
+  if (filtered + failed === eventCount) return 'no event has passed; see the last failure';
+  return filtered + failed + missingFieldCount === eventCount
+    ? 'no event had the fields that the alarm reads; check their names'
+    : undefined;
 }
 
 /** Returns a hint if the rule has produced nothing because its events lack `field`. */

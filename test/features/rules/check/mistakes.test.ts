@@ -105,6 +105,9 @@ describe('errors in rules', () => {
     assert.match(findHint(['/room/*'], {}, ['/mqtt/room/1']) ?? '', /begins with \/mqtt/);
     assert.match(findHint(['/a'], { in: 2, filtered: 2 }) ?? '', /where was false/);
     assert.equal(findHint(['/a'], { in: 2, filtered: 1, published: 1, unheard: 0 }), undefined);
+    // After a restart, three stored values have lacked the field, and three events have had it.
+    const restarted = { in: 92, matched: 95, unknown: 92, published: 0 };
+    for (const out of [0, 3]) assert.equal(findHint(['/a'], { ...restarted, out }), undefined);
   });
 });
 
