@@ -109,6 +109,28 @@ describe('the hidden records of a replicated stream @slow', () => {
     });
   }
 
+  for (const retention of ['events: 4', 'age: 1s']) {
+    it(`stay hidden at a new leader, with ${retention}`, async () => {
+      await begin(['a', 'b', 'c'], 'copies: 3');
+      await apply(retention);
+      const visible = await read();
+      assert.ok(visible.length <= 4);
+      await site.stop((await site.info(anyNode())).home);
+      assert.deepEqual(await read(), visible);
+      await rollBack();
+      await assertRestored();
+    });
+
+    it(`stay hidden at a restarted leader, with ${retention}`, async () => {
+      await begin(['a', 'b'], 'copies: 2');
+      await apply(retention);
+      const visible = await read();
+      await site.stop('a', 'b');
+      await site.start('a', 'b');
+      assert.deepEqual(await read(), visible);
+    });
+  }
+
   it('reach a new replica', async () => {
     await begin(['a', 'b'], 'copies: 2');
     await apply('events: 4');

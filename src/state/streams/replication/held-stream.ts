@@ -290,6 +290,12 @@ export class HeldStream {
     this.#tailHoleAt = undefined;
     this.hasLostNewestRecords = false;
     this.isProven = this.wasLeader = true;
+    const { log } = this;
+    if (log.grace === undefined) return;
+    // A reopened log shows its hidden records until it applies its limits, so that must happen before the first read.
+    // Trimming nothing applies them.
+    this.#releaseConfirmed(log);
+    log.trim(0);
   }
 
   /** Called after an update. Returns true if this node is now a complete follower. */
@@ -546,9 +552,12 @@ export class HeldStream {
     // Normally the hold advances as records are confirmed. That can deadlock on full disks: followers confirm nothing
     // until they have space, and they delete only what the leader has deleted. So let retention delete the records that
     // are already known to be confirmed right away.
-    if (this.#isShrinking) {
-      this.keepFrom(Math.min(log.end, Math.max(this.#retainedFrom, this.#row.confirmed?.next ?? 0)));
-    }
+    if (this.#isShrinking) this.#releaseConfirmed(log);
+  }
+
+  /** Lets retention discard the records that are known to be confirmed. */
+  #releaseConfirmed(log: Log): void {
+    this.keepFrom(Math.min(log.end, Math.max(this.#retainedFrom, this.#row.confirmed?.next ?? 0)));
   }
 
   /** True if the disk is low and the stream's limits were lowered, so that deleting records is urgent. */
