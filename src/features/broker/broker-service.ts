@@ -5,7 +5,7 @@ import { read } from '../../config/read.js';
 import { ClusterError } from '../../base/errors.js';
 import { withoutUndefined } from '../../base/option-checks.js';
 import type { HostNode } from '../../host/host-node.js';
-import { type Evacuate, evacuationsOf } from '../../host/node-modules.js';
+import { type Evacuate, evacuationsOf, requestDrainsOf } from '../../host/node-modules.js';
 import { addReadinessCheck } from '../../host/readiness.js';
 import { nodeSinksOf } from '../../state/sinks/api/durable-publisher-of.js';
 import { Evacuation } from './moving/evacuation.js';
@@ -31,6 +31,9 @@ export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Pr
   const evacuation = new Evacuation(node, broker, closePorts);
   const evacuate: Evacuate = (extraMs) => evacuation.run(extraMs);
   evacuationsOf(node).add(evacuate);
+  // The broker waits for the replies of devices in its own stop, because rules may send commands until then.
+  const limitDrain = async (limitMs: number): Promise<void> => broker.limitDrain(limitMs);
+  requestDrainsOf(node).add(limitDrain);
   const changedAccounts = new ChangedAccounts(node.parts.access, node.parts.clock);
   // `findRights` is set if the account has lost a permission.
   const unlisten = broker.onRevoked((user, { findRights }) => {
@@ -62,6 +65,7 @@ export function serveBroker(node: HostNode, broker: Broker, closePorts: () => Pr
     },
     stop: () => {
       evacuationsOf(node).delete(evacuate);
+      requestDrainsOf(node).delete(limitDrain);
       unlisten();
       removeCheck();
       unlistenOutages();

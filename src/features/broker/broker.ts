@@ -106,6 +106,7 @@ export class Broker implements PacketOwner {
   readonly #removeHealthCheck: () => void;
   #willCount = 0;
   #stopping: Promise<void> | undefined;
+  #drainEndsAtMs = Number.POSITIVE_INFINITY;
   /** Clears the warning that the broker is not ready yet. Set while that warning is raised. */
   #clearNotReadyWarning: (() => void) | undefined;
   /** Clears the not-ready warning and cancels its log line. */
@@ -259,6 +260,11 @@ export class Broker implements PacketOwner {
     if (this.#clearNotReadyWarning !== undefined) this.#warnNotReady();
   }
 
+  /** Tells a later `stop` how much of the node's `drain` is left from now, which limits its wait for device replies. */
+  limitDrain(leftMs: number): void {
+    this.#drainEndsAtMs = this.#deps.clock.now() + leftMs;
+  }
+
   /** Hands the sessions over, disconnects every client and stops. Idempotent. */
   stop(): Promise<void> {
     this.#sysTopics.stop();
@@ -266,7 +272,10 @@ export class Broker implements PacketOwner {
     this.#endNotReady?.();
     this.#parts.sessions.endWaits();
     this.#parts.cluster.batches.stop();
-    return (this.#stopping ??= stopBroker(this.#parts, this.#clients, this.#context, this.mover));
+    return (this.#stopping ??= stopBroker(this.#parts, this.#clients, this.#context, {
+      mover: this.mover,
+      drainEndsAtMs: this.#drainEndsAtMs,
+    }));
   }
 
   /**

@@ -3,20 +3,24 @@ import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import type { BrokerParts } from './broker-parts.js';
 import type { ClientMover } from './moving/client-mover.js';
 
-/** Stops a broker: hands its sessions over to other nodes, and then disconnects its clients. */
+/**
+ * Stops a broker: hands its sessions over to other nodes, and then disconnects its clients. `drainEndsAtMs` is the time
+ * at which the node stops waiting for running calls.
+ */
 export async function stopBroker(
   { cluster, busRoutes, catchUp, resends }: BrokerParts,
   clients: ReadonlySet<ConnectedClient>,
   context: BrokerContext,
-  mover: ClientMover,
+  { mover, drainEndsAtMs }: { readonly mover: ClientMover; readonly drainEndsAtMs: number },
 ): Promise<void> {
   const { clock } = context;
+  const repliesUntilMs = Math.min(drainEndsAtMs, clock.now() + repliesMsMax);
   // Wait until the bus events that are queued for the broker have been converted to MQTT messages, or refused.
   const busDrained = busRoutes.whenConverted();
   if (busDrained !== undefined) await busDrained;
   // Hand the sessions over before their clients reconnect to other brokers.
   if (cluster.peers.others.size > 0) await cluster.leave();
-  await moveClients(cluster, clients, context, mover);
+  await moveClients(cluster, clients, context, { mover, repliesUntilMs });
   // Wait until the outbox has delivered the `close` commands of these clients to the nodes that record their
   // connections. Otherwise those nodes treat the clients as lost.
   const untilMs = clock.now() + lastCommandsMs;
@@ -36,13 +40,14 @@ export async function stopBroker(
  *
  * QoS 0 messages and device commands are never resent, so a client stays connected until its packets are processed and
  * it has replied, for at most `backlogMs` after the last step. The same wait covers `unfinished`, the senders of QoS 0
- * messages that are accepted but not yet routed.
+ * messages that are accepted but not yet routed. A client that owes a reply stays until `repliesUntilMs` if that is
+ * later, unless its command times out first.
  */
 async function moveClients(
   { peers }: BrokerParts['cluster'],
   clients: ReadonlySet<ConnectedClient>,
   { clock, limits, reports, unroutedQos0Senders: unfinished }: BrokerContext,
-  mover: ClientMover,
+  { mover, repliesUntilMs }: { readonly mover: ClientMover; readonly repliesUntilMs: number },
 ): Promise<void> {
   const spreadMs = Math.min(limits.moveClientsMs, spreadMsMax);
   const stepSize = Math.max(stepClientsMin, Math.ceil(clients.size / Math.max(1, spreadMs / stepMs)));
@@ -65,6 +70,7 @@ async function moveClients(
   }
   const untilMs = clock.now() + backlogMs;
   while (busyClients.size + unfinished.size > 0 && clock.now() < untilMs) await pause(checkMs);
+  while (clock.now() < repliesUntilMs && [...busyClients].some((client) => client.awaitsReply)) await pause(checkMs);
   for (const client of clients) close(client);
   for (const { clientId } of unfinished) reports.add('unconfirmed', clientId, 'it still waited at the shutdown');
   unfinished.clear();
@@ -87,5 +93,10 @@ const lastCommandsMs = 1000;
  * `moduleStopMsMax`.
  */
 const backlogMs = 2000;
+/**
+ * Maximum wait for the replies of devices, from the start of the broker's stop. It covers the default timeout of a
+ * command, and its sum with `lastCommandsMs` stays below `moduleStopMsMax`.
+ */
+const repliesMsMax = 12_000;
 /** Poll interval of the waits for the backlogs and for the outbox. */
 const checkMs = 10;

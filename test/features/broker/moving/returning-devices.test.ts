@@ -32,9 +32,13 @@ from: /hot/{id}/{name}
 steps: [{ command: { product: boiler, device: '{id}', name: '{name}' } }]`;
 
 /** Runs a test on three servers. `raised` collects the alarms of the rules above, each with its reason. */
-function onSite(test: (site: Site, raised: readonly string[]) => Promise<void>): () => Promise<void> {
+function onSite(test: (site: Site, raised: readonly string[]) => Promise<void>, drainMs?: number): () => Promise<void> {
   return () => {
     const site = new Site(1);
+    if (drainMs !== undefined) {
+      const start = site.sim.start.bind(site.sim);
+      site.sim.start = (name, options) => start(name, { ...options, drainMs });
+    }
     const raised: string[] = [];
     const run = async (): Promise<void> => {
       await site.open([rules], []);
@@ -350,11 +354,50 @@ describe('a device that the cluster has disconnected @slow', () => {
     }),
   );
 
+  for (const { until, timeoutMs, drainMs, seconds } of [
+    { until: 'its timeout', timeoutMs: 6000, seconds: 6 },
+    { until: 'the limit of the broker', timeoutMs: 30_000, seconds: 12 },
+    { until: 'the end of a set drain', timeoutMs: 30_000, drainMs: 4000, seconds: 4 },
+  ]) {
+    it(
+      `stays connected for an unanswered command until ${until}`,
+      onSite(async (site) => {
+        const { client } = await switchOn(site, { clientId: 'b1', filters: ['boiler/b1/command/+'], reconnectMs: 1e9 });
+        await site.sleep(1000);
+        const failing = assert.rejects(site.app.devices.command('boiler/b1', 'fan', {}, { timeoutMs }));
+        await site.until(() => client.payloads.length === 1, 'the command');
+        const startMs = site.nowMs;
+        const stopping = site.sim.stop(client.node);
+        await site.until(() => client.state === 'away', 'the disconnect');
+        assert.equal(Math.round((site.nowMs - startMs) / 1000), seconds);
+        await Promise.all([failing, stopping]);
+      }, drainMs),
+    );
+  }
+
   const disconnects = {
     stop: (site: Site, node: string) => site.sim.stop(node),
     drain: (site: Site, node: string) => site.http.post('drain', { node, waitMs: 120_000 }),
   };
   for (const [name, disconnect] of Object.entries(disconnects)) {
+    it(
+      `can reply after 9 s to a command from before a ${name}`,
+      onSite(async (site) => {
+        const { client } = await switchOn(site, { clientId: 'b1', filters: ['boiler/b1/command/+'], reconnectMs: 1e9 });
+        await site.sleep(1000);
+        const reply = async (): Promise<void> => {
+          await site.until(() => client.payloads.length === 1, 'the command');
+          const disconnecting = disconnect(site, client.node);
+          await site.sleep(9000);
+          const id = readField(JSON.parse(client.payloads.join()), 'id');
+          client.publish('boiler/b1/reply', JSON.stringify({ id }), 1);
+          await disconnecting;
+        };
+        const [{ status }] = await Promise.all([site.app.devices.command('boiler/b1', 'fan'), reply()]);
+        assert.equal(status, 'replied');
+      }),
+    );
+
     for (const clean of [false, true]) {
       it(
         `gets each command once and in order during a ${name}, with a ${clean ? 'clean' : 'persistent'} session`,
