@@ -1,4 +1,6 @@
 /** The generated parts of the reference of commands. */
+import { readFileSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
 import { commonFlags, loadCommands } from '../../src/cli/add-commands.js';
 import type { configFields, flagFields } from '../../src/cli/config-fields.js';
 import { type Field, formOf, type Shape, findShortName } from '../../src/config/field.js';
@@ -9,33 +11,41 @@ import { describeField, listRows, withDefault } from '../option-tables.js';
 import { toCode, toMarkdownTable } from './markdown-table.js';
 
 type Entry = Command | CommandGroup;
+type FlagRow = readonly [flag: string, description: string];
+/** The rows in the table of each command that already has its section. */
+type FlagTables = Map<string, readonly FlagRow[]>;
+
+const flagHeads = ['flag', 'description'];
+/** Fewer shared flags than this are quicker to read again than to look up. */
+const sharedFlagsMin = 4;
 
 /** Each first word of a command, with a link to its section. */
 export async function createCommandList(): Promise<string> {
   const entries = (await loadSorted()).filter((entry) => !nameOf(entry).includes(' '));
-  const rows = entries.map((entry) => [
-    `[\`${nameOf(entry)}\`](#scalebus-${nameOf(entry)})`,
-    toSentence(entry.summary),
-  ]);
+  const rows = entries.map((entry) => [toLink(nameOf(entry)), toSentence(entry.summary)]);
   return toMarkdownTable(['command', 'what it does'], rows);
 }
 
-/** The flags that all commands have that connect to a node. */
-export function createCommonFlagTable(): string {
-  return toFlagTable(Object.values(commonFlags));
+/** The flags that all commands have that connect to a node, and the commands without them. */
+export async function createCommonFlagTable(): Promise<string> {
+  const others = (await loadSorted()).filter((entry) => entry.kind === 'command' && !entry.usesNode).map(nameOf);
+  const table = toMarkdownTable(flagHeads, Object.values(commonFlags).map(toFlagRow));
+  return `${table}\n\nThese commands have only their own flags: ${['node', ...others].toSorted().map(toLink).join(', ')}.`;
 }
 
 /** A section for each command except `node`. */
 export async function createCommandSections(): Promise<string> {
-  return (await loadSorted()).map(toSection).join('\n\n');
+  const tables: FlagTables = new Map();
+  return (await loadSorted()).map((entry) => toSection(entry, tables)).join('\n\n');
 }
 
-/** Each setting of `scalebus node` that has a flag, a variable or a short field. */
+/** Each setting of `scalebus node` that has a flag, a variable or a short field. One that the page of options explains gets only its help text. */
 export async function createNodeSettingTable(): Promise<string> {
   const [module] = await loadDescribed(['src/cli/config-fields.ts']);
   const declared = module as { readonly configFields: typeof configFields; readonly flagFields: typeof flagFields };
   const names = new Map(listRows(declared.configFields, '').map(({ name, field }) => [field, name]));
   const shape: Shape = { ...declared.flagFields.shape, ...declared.configFields.shape };
+  const optionsPage = readFileSync('docs/reference/options.md', 'utf8');
   const rows = findSettings(shape).map(({ path, field }) => {
     const { flag, variable, key, about } = field.traits;
     const [first = ''] = path;
@@ -44,7 +54,8 @@ export async function createNodeSettingTable(): Promise<string> {
     const { fallback, meaning } = describeField(field);
     const repeated = flag !== undefined && isRepeated(field) ? ' The flag can be repeated.' : '';
     const inEnvironment = variable === undefined ? '' : ` **Variable:** ${toCode(variable)}.`;
-    const description = (meaning === about ? toSentence(meaning) : meaning) + repeated + inEnvironment;
+    const isBrief = about !== undefined && (meaning === about || optionsPage.includes(meaning));
+    const description = (isBrief ? toMeaning(about.replace(/; default \w+$/, '')) : meaning) + repeated + inEnvironment;
     return [
       toCode(flag),
       [key, inFile].flatMap((name) => (name === undefined ? [] : toCode(name))).join(' or '),
@@ -64,32 +75,52 @@ function nameOf({ usage }: Entry): string {
   return usage.replace(/ [<[].*/, '');
 }
 
-function toSection(entry: Entry): string {
+function toLink(name: string): string {
+  return `[${toCode(name)}](#scalebus-${name.replaceAll(' ', '-')})`;
+}
+
+/** The list of commands already has the summary of a group of the first level. */
+function toSection(entry: Entry, tables: FlagTables): string {
   const name = nameOf(entry);
-  const heading = `${name.includes(' ') ? '###' : '##'} scalebus ${name}`;
-  if (entry.kind === 'group') return `${heading}\n\n${toSentence(entry.summary)}`;
-  const flags = Object.values(entry.inputs);
-  const common = entry.usesNode ? ' It takes the [common flags](#common-flags).' : '';
+  const isNested = name.includes(' ');
+  const heading = `${isNested ? '###' : '##'} scalebus ${name}`;
+  if (entry.kind === 'group') return isNested ? `${heading}\n\n${toSentence(entry.summary)}` : heading;
+  const positionals = entry.usage.slice(name.length).trim();
   return [
     heading,
-    ['```text', `scalebus ${entry.usage}`, '```'].join('\n'),
-    toSentence(entry.summary) + common,
-    ...(flags.length === 0 ? [] : [toFlagTable(flags)]),
+    toSentence(entry.summary) + (positionals === '' ? '' : ` **Arguments:** ${toCode(positionals)}.`),
+    ...describeFlags(name, Object.values(entry.inputs).map(toFlagRow), tables),
   ].join('\n\n');
 }
 
-function toFlagTable(flags: readonly Field[]): string {
-  const rows = flags.map((field) => {
-    const { fallback, takes } = describeField(field);
-    const form = formOf(field);
-    const notes = [
-      toMeaning(field.traits.about ?? ''),
-      ...(form.kind === 'choice' ? [`One of ${takes}.`] : []),
-      ...(form.kind === 'duration' ? bareUnits[form.bare ?? 'ms'] : []),
-    ];
-    return [toCode(field.traits.flag), fallback === '`false`' ? '' : fallback, notes.join(' ')];
-  });
-  return toMarkdownTable(['flag', 'default', 'description'], rows);
+/** Refers to an earlier command for the flags that it has in common with this one, and adds the others to `tables`. */
+function describeFlags(name: string, rows: readonly FlagRow[], tables: FlagTables): readonly string[] {
+  const [best] = [...tables]
+    .map(([other, listed]) => ({
+      other,
+      shared: rows.filter((row) => listed.some((one) => isDeepStrictEqual(one, row))),
+    }))
+    .filter(({ shared }) => shared.length >= sharedFlagsMin)
+    .toSorted((left, right) => right.shared.length - left.shared.length);
+  const own = rows.filter((row) => best?.shared.includes(row) !== true);
+  tables.set(name, own);
+  return [
+    ...(best === undefined
+      ? []
+      : [`It shares these flags with ${toLink(best.other)}: ${best.shared.map(([flag]) => flag).join(', ')}.`]),
+    ...(own.length === 0 ? [] : [toMarkdownTable(flagHeads, own)]),
+  ];
+}
+
+function toFlagRow(field: Field): FlagRow {
+  const { fallback, takes } = describeField(field);
+  const form = formOf(field);
+  const notes = [
+    toMeaning(field.traits.about ?? ''),
+    ...(form.kind === 'choice' ? [`One of ${takes}.`] : []),
+    ...(form.kind === 'duration' ? bareUnits[form.bare ?? 'ms'] : []),
+  ];
+  return [toCode(field.traits.flag), withDefault(notes.join(' '), fallback === '`false`' ? '' : fallback)];
 }
 
 const bareUnits = { ms: ['A bare number counts milliseconds.'], s: ['A bare number counts seconds.'], refused: [] };

@@ -111,11 +111,14 @@ describe('the command reference', () => {
       [...sections.keys()].filter((title) => title.startsWith('scalebus ')).toSorted(),
       commands.map(([name]) => name).toSorted(),
     );
+    const common = sections.get('Common flags') ?? '';
     for (const [name, command] of commands) {
       const section = sections.get(name) ?? '';
-      const common = section.includes('(#common-flags)') ? (sections.get('Common flags') ?? '') : '';
-      const listed = Array.from((section + common).matchAll(/^\| `(-[^`]+)`/gm), ([, flag]) => flag);
-      const flags = command.options.map((option) => option.flags.replaceAll('|', String.raw`\|`));
+      const isExempt = common.includes(`(#${name.replaceAll(' ', '-')})`);
+      const [, other, shared = ''] = /^It shares these flags with \[`(.+?)`\].*?: (.+)/m.exec(section) ?? [];
+      const ofOther = flagsOf(sections.get(`scalebus ${other}`) ?? '').filter((flag) => shared.includes(`\`${flag}\``));
+      const listed = [...flagsOf(section), ...ofOther, ...(isExempt ? [] : flagsOf(common))];
+      const flags = command.options.map((option) => option.flags);
       assert.deepEqual(new Set(name === 'scalebus node' ? [...listed, '--json'] : listed), new Set(flags), name);
     }
   });
@@ -173,6 +176,11 @@ describe('the CLI guide', () => {
     assert.equal(readNamedBlock('docs/guide/cli.md', 'explain'), text);
   });
 });
+
+/** The flags in the tables of a section. */
+function flagsOf(section: string): string[] {
+  return Array.from(section.matchAll(/^\| `(-[^`]+)`/gm), ([, flag = '']) => flag.replaceAll(String.raw`\|`, '|'));
+}
 
 interface Typed {
   readonly place: string;
