@@ -26,7 +26,8 @@ export async function createHttpReference(page: string): Promise<string> {
       withAddress.add(name);
     }
     const needs = describePermissions(operation) ?? 'depends on the input';
-    return toRow(`\`${http}\``, summary, needs, names.map((name) => `\`${name}\``).join(', '), differs ?? '');
+    const purpose = differs === undefined ? summary : `${summary} (${differs})`;
+    return toRow(`\`${http}\``, purpose, needs, names.map((name) => `\`${name}\``).join(', '));
   });
   const others = [...commands]
     .filter(([name]) => !withAddress.has(name))
@@ -36,8 +37,8 @@ export async function createHttpReference(page: string): Promise<string> {
   return `${page.slice(0, page.indexOf(heading))}${heading}
 <!-- \`npm run operations\` writes the rest of this page from the \`operations.ts\` files. -->
 
-| endpoint | purpose | permission | command | notes |
-|---|---|---|---|---|
+| endpoint | purpose | permission | command |
+|---|---|---|---|
 ${rows.join('')}
 ## Only on the command line
 

@@ -21,9 +21,8 @@ const sharedFlagsMin = 4;
 
 /** Each first word of a command, with a link to its section. */
 export async function createCommandList(): Promise<string> {
-  const entries = (await loadSorted()).filter((entry) => !nameOf(entry).includes(' '));
-  const rows = entries.map((entry) => [toLink(nameOf(entry)), toSentence(entry.summary)]);
-  return toMarkdownTable(['command', 'what it does'], rows);
+  const names = (await loadSorted()).map(nameOf).filter((name) => !name.includes(' '));
+  return `${names.map(toLink).join(', ')}.`;
 }
 
 /** The flags that all commands have that connect to a node, and the commands without them. */
@@ -79,12 +78,10 @@ function toLink(name: string): string {
   return `[${toCode(name)}](#scalebus-${name.replaceAll(' ', '-')})`;
 }
 
-/** The list of commands already has the summary of a group of the first level. */
 function toSection(entry: Entry, tables: FlagTables): string {
   const name = nameOf(entry);
-  const isNested = name.includes(' ');
-  const heading = `${isNested ? '###' : '##'} scalebus ${name}`;
-  if (entry.kind === 'group') return isNested ? `${heading}\n\n${toSentence(entry.summary)}` : heading;
+  const heading = `${name.includes(' ') ? '###' : '##'} scalebus ${name}`;
+  if (entry.kind === 'group') return `${heading}\n\n${toSentence(entry.summary)}`;
   const positionals = entry.usage.slice(name.length).trim();
   return [
     heading,
@@ -123,7 +120,8 @@ function toFlagRow(field: Field): FlagRow {
   return [toCode(field.traits.flag), withDefault(notes.join(' '), fallback === '`false`' ? '' : fallback)];
 }
 
-const bareUnits = { ms: ['A bare number counts milliseconds.'], s: ['A bare number counts seconds.'], refused: [] };
+/** The page says once that a bare number counts milliseconds. */
+const bareUnits = { ms: [], s: ['A bare number counts seconds.'], refused: ['It needs a unit.'] };
 
 /** Makes a sentence of a text for `--help`. */
 function toSentence(text: string): string {

@@ -114,7 +114,7 @@ describe('the command reference', () => {
     const common = sections.get('Common flags') ?? '';
     for (const [name, command] of commands) {
       const section = sections.get(name) ?? '';
-      const isExempt = common.includes(`(#${name.replaceAll(' ', '-')})`);
+      const isExempt = command.commands.length > 0 || common.includes(`(#${name.replaceAll(' ', '-')})`);
       const [, other, shared = ''] = /^It shares these flags with \[`(.+?)`\].*?: (.+)/m.exec(section) ?? [];
       const ofOther = flagsOf(sections.get(`scalebus ${other}`) ?? '').filter((flag) => shared.includes(`\`${flag}\``));
       const listed = [...flagsOf(section), ...ofOther, ...(isExempt ? [] : flagsOf(common))];
