@@ -17,7 +17,7 @@ type FlagTables = Map<string, readonly FlagRow[]>;
 
 const flagHeads = ['flag', 'description'];
 /** Fewer shared flags than this are quicker to read again than to look up. */
-const sharedFlagsMin = 4;
+const sharedFlagsMin = 3;
 
 /** Each first word of a command, with a link to its section. */
 export async function createCommandList(): Promise<string> {
