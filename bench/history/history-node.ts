@@ -1,8 +1,4 @@
 /** The process of the node. */
-import { CancelSource } from '../../src/base/cancel.js';
-import { EmbeddedStore } from '../../src/features/history/embedded/embedded-store.js';
-import { loadHistory } from '../../src/features/history/load-history.js';
-import { hostOf } from '../../src/host/host-of.js';
 import {
   type ClusterNode,
   createMqttBroker,
@@ -50,9 +46,7 @@ async function load(node: ClusterNode, data: DataSet): Promise<void> {
     });
     await Promise.all(reports);
   }
-  const store = (await loadHistory(hostOf(node))).histories.find(product)?.open();
-  if (!(store instanceof EmbeddedStore)) throw new Error('the node has no embedded store');
-  await store.compact(new CancelSource());
+  await node.history.compact();
 }
 
 function toSelection({ ids, fromMs, toMs }: Question): HistoryQuery {
