@@ -47,6 +47,7 @@ export class LogStore implements Logs {
       // segments is noticed. If that has happened, `lostFrom` is the first missing sequence. Only logs that skip
       // corrupt records maintain a marker.
       if (options.damage === 'skip') opened.files.useStartMarker(opened.startMarker, opened.lostFrom);
+      if (options.findGrace?.() !== undefined) await this.#readExpiredHeaders(opened, options);
       const parts = { name, shared: this.#context, segments: opened.files, options };
       const log = new SegmentLog(parts, opened, () => this.#logs.delete(name));
       if (opened.lostFrom !== undefined) await log.checkFiles();
@@ -152,6 +153,21 @@ export class LogStore implements Logs {
     if (!hasCopiedRecords) return opened;
     if (wallMs < lastLocalTimeMs) return { ...opened, timeMs: Math.max(opened.timeMs, lastLocalTimeMs) };
     return { ...opened, timeMs: retention.ageMs === undefined ? Math.min(opened.timeMs, wallMs) : wallMs };
+  }
+
+  /**
+   * Caches the headers from which retention learns the age of the expired segments that a grace period keeps on disk.
+   * Otherwise it could hide their records only at a later maintenance.
+   */
+  async #readExpiredHeaders({ files }: OpenedLog, { retention: { ageMs } }: ResolvedLogOptions): Promise<void> {
+    if (ageMs === undefined) return;
+    const oldestMs = this.#context.clock.wallMs() - ageMs;
+    // A segment ends when the next one is created, so the first header is not needed.
+    for (const segment of files.all.slice(1)) {
+      // An unreadable header must not prevent the opening. Readers will report it.
+      const head = await files.readHeader(segment).catch(() => undefined);
+      if (head?.kind !== 'good' || head.header.createdMs >= oldestMs) return;
+    }
   }
 
   #reportLoss(name: string, loss: LogLoss): void {

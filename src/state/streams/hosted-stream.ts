@@ -147,6 +147,9 @@ export class HostedStream {
       hasClampedProgress ||
       origins.size !== originCount ||
       [...this.#consumers.values()].some(({ wasAhead }) => wasAhead);
+    // A reopened log can show discarded records until it applies its limits, and trimming nothing applies them. That
+    // must not happen earlier, because an edge has to hold its unsent records first.
+    leader.log.trim(0);
     this.#trim();
   }
 

@@ -108,6 +108,34 @@ describe('edges of one hub', () => {
     await pair.stop();
   });
 
+  for (const copies of [1, 2]) {
+    it(`keep the unsent records if they restart after a retention was lowered, with copies: ${copies}`, async () => {
+      const cluster = new SimCluster(6, ['hub']);
+      const startHub = () => cluster.settle(cluster.start('hub', { data: 'data', accounts: { hall: { key } } }));
+      const edge = { hub: ['hub:7700'], name: 'hall', key };
+      const options = { data: 'data', label: 'hall', seeds: ['e1:7700'], edge, registry: { voters: ['e1:7700'] } };
+      const startEdges = () => cluster.settle(Promise.all(['e1', 'e2'].map((name) => cluster.start(name, options))));
+      const limit = async (events: number): Promise<void> => {
+        const text = `{ kind: stream, name: readings, retention: { events: ${events} }, copies: ${copies} }`;
+        await cluster.settle(cluster.node('e1').resources.apply([{ file: 'f', text }]));
+        await cluster.pass(16_000);
+      };
+      await cluster.settle((await startHub()).streams.define('all', collected));
+      await startEdges();
+      await limit(8);
+      await cluster.settle(cluster.stop('hub'));
+      const readings = await cluster.settle(cluster.node('e1').streams.open('readings'));
+      for (let n = 0; n < 20; n += 1) await cluster.settle(readings.append(n));
+      await limit(4);
+      await cluster.settle(Promise.all(['e1', 'e2'].map((name) => cluster.stop(name))));
+      await startEdges();
+      await cluster.pass(16_000);
+      await startHub();
+      await cluster.pass(60_000);
+      assert.equal((await cluster.settle(readHub(cluster))).length, 20);
+    });
+  }
+
   it('keep sending a stream that is redefined', async () => {
     const pair = new EdgePair(4);
     await pair.start();

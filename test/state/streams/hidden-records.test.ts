@@ -131,6 +131,13 @@ describe('the hidden records of a replicated stream @slow', () => {
     });
   }
 
+  it('stay deleted at a new leader after a purge', async () => {
+    await begin(['a', 'b', 'c'], 'copies: 3');
+    await apply('events: 4', { purge: true });
+    await site.stop((await site.info(anyNode())).home);
+    assert.deepEqual(await read(), written.slice(-4));
+  });
+
   it('reach a new replica', async () => {
     await begin(['a', 'b'], 'copies: 2');
     await apply('events: 4');
@@ -194,4 +201,33 @@ describe('the hidden records of a replicated stream @slow', () => {
     await rollBack();
     await assertRestored();
   });
+});
+
+describe('the discarded records of a stream whose nodes restart @slow', () => {
+  afterEach(() => site.killAll());
+
+  for (const names of [['a'], ['a', 'b']]) {
+    for (const [retention, purge] of [
+      ['events: 4', false],
+      ['events: 4', true],
+      ['bytes: 128KB', false],
+      ['age: 5m', false],
+    ] as const) {
+      it(`do not reappear, with ${retention}, copies: ${names.length}, purge: ${purge}`, async () => {
+        await begin(names, `copies: ${names.length}`);
+        await write(20);
+        await site.cluster.pass(400_000);
+        await write(4);
+        await apply(retention, { purge });
+        const visible = await read();
+        assert.ok(visible.length >= 2 && visible.length <= 20);
+        await site.stop(...names);
+        await site.start(...names);
+        assert.deepEqual(await read(), visible);
+        if (purge) return;
+        await rollBack();
+        await assertRestored();
+      });
+    }
+  }
 });

@@ -290,12 +290,8 @@ export class HeldStream {
     this.#tailHoleAt = undefined;
     this.hasLostNewestRecords = false;
     this.isProven = this.wasLeader = true;
-    const { log } = this;
-    if (log.grace === undefined) return;
-    // A reopened log shows its hidden records until it applies its limits, so that must happen before the first read.
-    // Trimming nothing applies them.
-    this.#releaseConfirmed(log);
-    log.trim(0);
+    // `HostedStream` applies the limits before the first read, which the hold of a reopened log would prevent.
+    this.#releaseConfirmed(this.log);
   }
 
   /** Called after an update. Returns true if this node is now a complete follower. */
