@@ -18,8 +18,8 @@ export type Evacuate = (extraMs: number) => Promise<void> | undefined;
 export const evacuationsOf = perNode('evacuations', () => new Set<Evacuate>());
 
 /**
- * Returns the functions of a node's servers that refuse further requests, and wait for at most `limitMs` for those that
- * run. A stop calls them before any module stops.
+ * Returns the functions with which a node's servers and gateways wait for their running requests and commands, for at
+ * most `limitMs`. A stop calls them concurrently, before any module stops.
  */
 export const requestDrainsOf = perNode('request drains', () => new Set<(limitMs: number) => Promise<void>>());
 

@@ -422,10 +422,8 @@ export class NodeHost<Options extends ResolvedCoreOptions> implements FeatureHos
       if (moving !== undefined) await steps.step('clients', () => moving);
     }
     // Requests must not begin once a rule or broker that they need may have stopped.
-    for (const close of requestDrainsOf(this)) {
-      const requestsMs = Math.max(0, this.#stopBegunAt + this.options.callDrainMs - this.environment.clock.now());
-      await steps.step('requests', () => close(requestsMs));
-    }
+    const requestsMs = Math.max(0, this.#stopBegunAt + this.options.callDrainMs - this.environment.clock.now());
+    await Promise.all([...requestDrainsOf(this)].map((drain) => steps.step('requests', () => drain(requestsMs))));
     await steps.step('features', () => this.#features.prepareStop());
     // Rules and bridges share events with other nodes through subscription groups, and unsubscribe when they stop. An
     // event that is in flight to them at that point would be lost, so first make the peers choose other members.

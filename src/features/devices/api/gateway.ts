@@ -20,6 +20,7 @@ import { productsOf } from './node-products.js';
 import { offerTimedProducts } from './timed-products.js';
 import { checkRunning } from '../../../host/running-node.js';
 import { hostOf, toBuiltInNode } from '../../../host/host-of.js';
+import { requestDrainsOf } from '../../../host/node-modules.js';
 import { type NodeParts, partsOf } from '../../../state/placement/feature.js';
 import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
 import type { Given } from '../../../config/field.js';
@@ -93,6 +94,7 @@ export class GatewayOnNode implements NodeGateway {
   readonly #publishAddress: ((local: Address) => Unlisten) | undefined;
   #unpublishAddress: Unlisten | undefined;
   #removeRefusalListener: Unlisten | undefined;
+  readonly #drain = async (limitMs: number): Promise<void> => this.#opened?.gateway.drain(limitMs);
 
   /** @param publishAddress - Publishes the listening address to operators, until the function that it returns is called. */
   constructor(
@@ -149,6 +151,7 @@ export class GatewayOnNode implements NodeGateway {
         this.stop().catch((error: unknown) => this.#node.parts.logger.error('a gateway failed to stop', { error }));
       });
       await this.#opened.start();
+      requestDrainsOf(this.#node).add(this.#drain);
       this.#unpublishAddress = this.#publishAddress?.(this.#opened.component.local);
     } catch (error) {
       this.#removeStopHook();
@@ -163,6 +166,7 @@ export class GatewayOnNode implements NodeGateway {
     this.#removeStopHook?.();
     this.#removeRefusalListener?.();
     this.#unpublishAddress?.();
+    requestDrainsOf(this.#node).delete(this.#drain);
     await this.#opened?.stop();
   }
 }

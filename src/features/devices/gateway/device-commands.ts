@@ -92,6 +92,12 @@ export class DeviceCommands {
     return this.#bySession.has(session);
   }
 
+  /** Resolves when the commands that are pending now have ended. */
+  async whenEnded(): Promise<void> {
+    const pending = [...this.#pending.values()];
+    await Promise.all(pending.map(({ cleanups }) => new Promise<void>((resolve) => void cleanups.push(resolve))));
+  }
+
   /**
    * Sends a command and waits for the reply. Rejects with `overloaded`, `invalid-value` or `unavailable` if the command
    * was not sent. Rejects with `link-lost` if the device disconnected, `deadline-exceeded` or `cancelled` if time ran

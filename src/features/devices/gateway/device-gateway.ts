@@ -7,6 +7,7 @@ import { expectedAtStop } from '../../../base/expected-at-stop.js';
 import { LimitedLog } from '../../../base/limited-log.js';
 import type { LogFields, Logger } from '../../../base/logger.js';
 import type { Random } from '../../../base/random.js';
+import { endsInTime } from '../../../base/time/waiting.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
 import type { DurablePublisher } from '../../../state/sinks/api.js';
 import type {
@@ -20,6 +21,7 @@ import type {
   Sessions,
   SubscribeOutcome,
 } from '../api/device.js';
+import { movingMessage } from '../api/machine/reconnect-grace.js';
 import type { Products } from '../api/node-products.js';
 import type { DeviceLogEntry, PortReply } from '../api.js';
 import type { Startable } from '../../../base/lifecycle.js';
@@ -48,6 +50,11 @@ import { Usage } from '../../../cluster/access/usage.js';
 import type { ServiceRequestHandler } from './service-request-handler.js';
 import { findTimeField } from '../models/device-time.js';
 import { ClientCharges } from './client-charges.js';
+
+/** Maximum wait of a stopping node for the replies to earlier commands. It covers the default timeout of a command. */
+const repliesMsMax = 10_000;
+/** Maximum wait for the replies to the last commands. It is short, because no device gets a command meanwhile. */
+const lastRepliesMsMax = 2000;
 
 /** The origin of a message: its client, and also its device if the caller knows it. */
 interface Sender {
@@ -123,6 +130,8 @@ export class DeviceGateway implements Startable {
   readonly #productsWarnedOfTime = new BoundedMap<string, true>(1000);
   #lastRefused: RefusedMessage | undefined;
   #started = false;
+  /** Set by `drain`, so it shows that the node stops, and not only this gateway. */
+  #isDraining = false;
   #stopping: Promise<void> | undefined;
 
   constructor(deps: GatewayDeps, rawOptions: GatewayOptions = {}) {
@@ -222,12 +231,27 @@ export class DeviceGateway implements Startable {
     }
   }
 
+  /**
+   * Waits for the replies to the pending commands when the node stops, because a reply cannot follow its device to
+   * another node. New commands are still sent, so that one slow device does not cut off all others.
+   * @internal
+   */
+  async drain(limitMs: number): Promise<void> {
+    this.#isDraining = true;
+    await this.#awaitReplies(Math.min(limitMs, repliesMsMax));
+  }
+
+  async #awaitReplies(limitMs: number): Promise<void> {
+    if (this.#commands.size > 0) await endsInTime(this.#deps.clock, limitMs, this.#commands.whenEnded());
+  }
+
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;
   }
 
   async #stop(): Promise<void> {
+    if (this.#isDraining) await this.#awaitReplies(lastRepliesMsMax);
     if (this.#started) await this.#deps.component.stop();
     this.#devices.stop();
   }
@@ -425,6 +449,7 @@ export class DeviceGateway implements Startable {
     this.#deps.durablePublisher?.pace?.hurry(session.client.clientId);
     this.#counters.commands += 1;
     try {
+      if (this.#isDraining && this.#stopping !== undefined) throw new ClusterError('unavailable', movingMessage);
       const product = this.#deps.products?.find(session.device.product);
       const checked = product?.checkCommand(command.name, command.input);
       if (checked?.isRefused === true) {
