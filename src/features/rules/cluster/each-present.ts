@@ -34,9 +34,11 @@ import {
   orderHeader,
   orderToHeader,
 } from '../../devices/api/machine/report-order.js';
+import { productsOf } from '../../devices/api/node-products.js';
 import type { DeviceInfo } from '../../devices/api.js';
 import { edgesService, edgeStateTopic, listEdgesWire, toStateEvent } from '../../edge/api/edge-info.js';
-import type { PresentEvent, PresentTopic } from '../state/rule-host.js';
+import { toAttributesSnapshot } from '../attributes/known-device.js';
+import type { PresentConnection, PresentEvent, PresentTopic } from '../state/rule-host.js';
 
 /**
  * Maximum number of selectors in a directory query, which compares each device with each selector. With more, all
@@ -178,9 +180,20 @@ function toTopics(
   // other topics.
   if (findTenant(info.device) === tenant && !id.includes('/')) {
     const read = async () => toReports(info.device, await readLatest(node, info.device));
-    topics.push({ topic: reportTopic({ product, id }), read });
+    topics.push({ topic: reportTopic({ product, id }), connection: findConnection(node, info), read });
   }
   return topics;
+}
+
+function findConnection(host: HostNode, info: DeviceInfo): PresentConnection | undefined {
+  const { device, state, node, sinceMs } = info;
+  if (state !== 'online' || node === undefined || sinceMs === undefined) return undefined;
+  const readEntry: PresentConnection['readEntry'] = () => {
+    const model = productsOf(host).find(nameToRef(device).product)?.model;
+    const { labels, settings } = toAttributesSnapshot({ ...info, model }, undefined);
+    return { labels, settings };
+  };
+  return { node, sinceMs, readEntry };
 }
 
 /**

@@ -75,7 +75,10 @@ export class PlanReader {
   readonly #find: RuleMap['optional'];
   /** The compiler with all variables that the fields so far have added. */
   #expressions: ExpressionCompiler;
-  readonly #plan: Omit<RulePlan, 'name' | 'shape' | 'keeps' | 'showsCauseValue' | 'everyMs' | 'holdsCommands'>;
+  readonly #plan: Omit<
+    RulePlan,
+    'name' | 'shape' | 'keeps' | 'showsCauseValue' | 'everyMs' | 'holdsCommands' | 'readsClock'
+  >;
   readonly #each: RuleValue<string> | undefined;
   readonly #joins: readonly JoinPlan[];
   /**
@@ -172,6 +175,7 @@ export class PlanReader {
       name,
       keeps,
       showsCauseValue,
+      readsClock: this.#variablesUsedEarly.includes('nowMs'),
       everyMs,
       // A filter would get both parts of an output, and might drop the second.
       holdsCommands: !hasFilters && mayHoldCommands(flow, (alarm ?? window) !== undefined),

@@ -65,6 +65,8 @@ export interface RulePlan {
    * does not need to store a newer one.
    */
   readonly showsCauseValue: boolean;
+  /** True if an event is evaluated for the alarm or window with `nowMs`, so that it could have another result later. */
+  readonly readsClock: boolean;
 }
 
 /** When windows close, and what they aggregate. A limit that does not apply is `Infinity`. */

@@ -6,12 +6,14 @@ import type { KeyState, MessagePosition } from '../machine/key-state.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
 import type { OwnedSlot } from './owned-slot.js';
 
-interface CachedPosition {
+export interface CachedPosition {
   /** Identifies the period in which this node owns the slot. An entry from an earlier period is ignored. */
   readonly ownership: symbol;
   reading: MessagePosition | undefined;
   /** True if no earlier owner of the key has evaluated a newer report. */
   isNewest: boolean;
+  /** Set by `EvaluatedReports` if the last event of the key may spare it a backfill. */
+  contextHash: number | undefined;
 }
 
 /** Maximum number of entries for all rules of a tenant together, about 5 MiB. */
@@ -42,12 +44,12 @@ export class NewestReadings {
 
   /** True if the cached position is known to be at least as new as any that an earlier owner has evaluated. */
   isNewest(slot: OwnedSlot, key: string): boolean {
-    return this.#find(slot, key)?.isNewest === true;
+    return this.find(slot, key)?.isNewest === true;
   }
 
   /** Copies the cached position into a state, whose record may have an older one or none. */
   restore(slot: OwnedSlot, state: KeyState): void {
-    const entry = this.#find(slot, state.key);
+    const entry = this.find(slot, state.key);
     if (entry !== undefined) state.reading = entry.reading;
   }
 
@@ -58,7 +60,7 @@ export class NewestReadings {
    * timestamp. Index 2 is true if the key's record stores the position, which then needs no new entry here.
    */
   update(slot: OwnedSlot, { key, reading }: KeyState): void {
-    const existing = this.#find(slot, key);
+    const existing = this.find(slot, key);
     if (existing === undefined && (reading === undefined || reading[2])) return;
     const entry = existing ?? this.#add(slot, key);
     entry.reading = reading;
@@ -74,7 +76,7 @@ export class NewestReadings {
    * must have gone through `restore`.
    */
   adopt(slot: OwnedSlot, { key, reading }: KeyState, recovered: MessagePosition | undefined): void {
-    const entry = this.#find(slot, key) ?? this.#add(slot, key);
+    const entry = this.find(slot, key) ?? this.#add(slot, key);
     // A report that an earlier owner evaluated arrived before this node took over the slot. Its arrival time is capped
     // at that moment, in case the clock of the node that received it was ahead.
     entry.reading =
@@ -82,17 +84,23 @@ export class NewestReadings {
     entry.isNewest = true;
   }
 
+  /** Has no effect on a key without a cached position. */
+  setContextHash(slot: OwnedSlot, key: string, hash: number | undefined): void {
+    const entry = this.find(slot, key);
+    if (entry !== undefined) entry.contextHash = hash;
+  }
+
   forget(key: string): void {
     this.#entries.delete(this.#prefix + key);
   }
 
-  #find({ ownership }: OwnedSlot, key: string): CachedPosition | undefined {
+  find({ ownership }: OwnedSlot, key: string): CachedPosition | undefined {
     const entry = this.#entries.get(this.#prefix + key);
     return entry?.ownership === ownership ? entry : undefined;
   }
 
   #add({ ownership }: OwnedSlot, key: string): CachedPosition {
-    const entry = { ownership, reading: undefined, isNewest: false };
+    const entry = { ownership, reading: undefined, isNewest: false, contextHash: undefined };
     this.#entries.set(copyText(this.#prefix + key), entry);
     return entry;
   }

@@ -72,7 +72,7 @@ const quietFailuresMax = 3;
  * The work runs in rounds: a first one soon after the start, another whenever this node gains a slot or a round fails,
  * and a last one after `lastRoundMs`. Only the last round evaluates devices that lost their node and may still
  * reconnect. No round runs while the rule is paused, has a backlog, or loads the values of its joins. A key that
- * already has newer state is skipped.
+ * already has newer state is skipped, and so is one whose device has just reported (`EvaluatedReports`).
  */
 export class PresentState {
   readonly #deps: PresentStateDeps;
@@ -121,11 +121,13 @@ export class PresentState {
       void filled.then(() => this.#schedule(firstRoundMs));
     } else if (this.#alarmPatternTexts.length > 0) this.#schedule(firstRoundMs);
     if (this.#alarmPatternTexts.length > 0) {
+      keyed.state.evaluatedReports.start(rule, keyed.state.time.now());
       this.#stopChanges = deps.attributes?.onChange((device) => this.#onAttributesChanged(device));
     }
   }
 
   stop(): void {
+    this.#stopTrackingReports();
     this.#isStopped = true;
     this.#stopDeferringEvents();
     this.#cancel?.();
@@ -150,6 +152,11 @@ export class PresentState {
   #stopDeferringEvents(): void {
     const { state } = this.#deps.keyed;
     if (state.isDeferredToBackfill === this.#isNodeLostEvent) state.isDeferredToBackfill = undefined;
+  }
+
+  /** After a stop, the reports may be tracked for the next version of the rule. */
+  #stopTrackingReports(): void {
+    if (!this.#isStopped) this.#deps.keyed.state.evaluatedReports.stop();
   }
 
   #schedule(waitMs: number): void {
@@ -185,7 +192,8 @@ export class PresentState {
     this.#clearError?.();
     this.#clearError = undefined;
     // The rule may have been paused during the round.
-    return isLast && !this.#deps.keyed.state.isPaused ? undefined : this.#schedule(firstRoundMs);
+    if (isLast && !keyed.state.isPaused) this.#stopTrackingReports();
+    else this.#schedule(firstRoundMs);
   }
 
   #isLastRound(): boolean {
@@ -260,11 +268,11 @@ export class PresentState {
     state.evaluatedKeys = evaluatedKeys;
     try {
       for await (const present of this.#eachPresentTopic(this.#alarmPatternTexts)) {
-        const { topic, sinceMs, mayReconnect } = present;
+        const { topic, mayReconnect } = present;
         const template = this.#toMessage(filter, topic, null);
         // A device that has lost its node may still reconnect, so it is left to the last round.
-        if ((mayReconnect === true && !isLast) || !this.#mayNeedBackfill(template, sinceMs)) continue;
-        await this.#evaluate(template, (await present.read()).parts, (key) => state.needsBackfill(key, sinceMs));
+        if ((mayReconnect === true && !isLast) || !this.#mayNeedBackfill(template, present)) continue;
+        await this.#evaluate(template, (await present.read()).parts, (key) => state.needsBackfill(key, present));
       }
     } finally {
       if (state.evaluatedKeys === evaluatedKeys) state.evaluatedKeys = undefined;
@@ -272,14 +280,14 @@ export class PresentState {
   }
 
   /**
-   * False if the key of a topic is known to need no backfill. `template` is a message with that topic and no value, and
-   * `sinceMs` is when the current state of the topic began. The key usually follows from the topic alone, so this check
-   * avoids reading the values for keys that already have a state or belong to another node.
+   * False if the key of a topic is known to need no backfill. `template` is a message with that topic and no value. The
+   * key usually follows from the topic alone, so this check avoids reading the values for keys that already have a state
+   * or a fresh report, or that belong to another node.
    */
-  #mayNeedBackfill(template: RuleMessage, sinceMs: number | undefined): boolean {
+  #mayNeedBackfill(template: RuleMessage, present: PresentTopic): boolean {
     const { rule, keyed } = this.#deps;
     const key = rule.plan.keyCapture === undefined ? findKey(rule, template) : template.captures[rule.plan.keyCapture];
-    return key === undefined || (isStateKey(key) && keyed.state.needsBackfill(key, sinceMs));
+    return key === undefined || (isStateKey(key) && keyed.state.needsBackfill(key, present));
   }
 
   /**

@@ -98,11 +98,21 @@ export interface PresentTopic {
   readonly sinceMs?: number;
   /** True if the device has lost its node, and may be about to reconnect. */
   readonly mayReconnect?: boolean;
+  /** Set only for the reports of a device that is online. */
+  readonly connection?: PresentConnection | undefined;
   /**
    * Reads the value. `whole` is `undefined` if it is unknown. `parts` are the events that it is merged from, newest
    * first.
    */
   read(): Promise<{ readonly whole: unknown; readonly parts: readonly PresentEvent[] }>;
+}
+
+/** Where a device is online, and since when. */
+export interface PresentConnection {
+  readonly node: string;
+  readonly sinceMs: number;
+  /** Returns the labels and settings of the device as a rule reads them. It needs no call to the directory. */
+  readEntry(): NonNullable<RuleMessage['facts']>;
 }
 
 /** An event from before the rule started. */

@@ -21,7 +21,7 @@ import { endsInTime } from '../../../base/time/waiting.js';
 import { findOrder, type ReportOrder } from '../../devices/api/machine/report-order.js';
 import type { RuleOutcome } from '../api/rule-state.js';
 import { reportEnd } from '../attributes/attribute-names.js';
-import { KeyState } from '../machine/key-state.js';
+import { KeyState, type MessagePosition } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
@@ -33,6 +33,7 @@ import { messageToHeapBytes } from '../quota/heap-bytes.js';
 import { stateKeyOf } from './alarm-topic.js';
 import { DryRun, isSameState, mayStayUnchanged, type UnchangedOutcome } from './dry-run.js';
 import type { ForwardedEvent } from './event-forwarder.js';
+import { EvaluatedReports } from './evaluated-reports.js';
 import { KeyStore, type KeyStoreDeps } from './key-store.js';
 import { KeyTimers, timerGraceMs } from './key-timers.js';
 import type { UnreadLatest } from './latest-values.js';
@@ -40,7 +41,7 @@ import { isDisconnected, mayBeWill } from '../api/alarm-value.js';
 import { NewestReadings } from './newest-readings.js';
 import { Outbox, type OutboxDeps } from './outbox.js';
 import type { OwnedSlot } from './owned-slot.js';
-import type { PresentEvent, RuleHost } from './rule-host.js';
+import type { PresentEvent, PresentTopic, RuleHost } from './rule-host.js';
 import type { RuleJoins } from './rule-joins.js';
 import { isStateKey, outputMark, seenMark, type SlotChange } from './rule-role.js';
 import { RuleTime } from './rule-time.js';
@@ -111,6 +112,7 @@ export class RuleState {
   readonly outbox: Outbox;
   readonly time: RuleTime;
   readonly positions: NewestReadings;
+  readonly evaluatedReports: EvaluatedReports;
   /**
    * Set during a round of `PresentState`: the keys whose alarm has evaluated an event since the round began, which is
    * newer than the backfill.
@@ -172,6 +174,7 @@ export class RuleState {
     );
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
     this.positions = new NewestReadings(plan.name, deps.keysMax, deps.quota);
+    this.evaluatedReports = new EvaluatedReports(this.positions, deps.codec);
     this.outbox = new Outbox({
       ...deps,
       finished: () => this.scheduleWrite(),
@@ -270,9 +273,11 @@ export class RuleState {
     let isSkipped = false;
     let state: KeyState | undefined;
     let before: KeyState | undefined;
+    let position: MessagePosition | undefined;
     try {
       if (id === undefined) this.checkCapacity(1);
       state = this.#open(slot, key, event, takenMs);
+      position = state.reading;
       // Take a shallow copy, to detect afterwards that the event has changed nothing and needs no write.
       if (this.#mayStayUnchanged(slot, state, takenMs)) before = Object.assign({}, state);
       store.memory?.chargeDecoded(slot, messageToHeapBytes(event));
@@ -293,7 +298,8 @@ export class RuleState {
       store.onEventApplied(state, event.value);
       this.#cachePosition(slot, state);
       this.#saveIfChanged(slot, state, before);
-    }
+      this.evaluatedReports.record(slot, state, event, position);
+    } else this.evaluatedReports.forget(slot, key);
     this.scheduleWrite();
     return !isSkipped;
   }
@@ -360,14 +366,15 @@ export class RuleState {
   /**
    * True if this node serves a key, and the key needs a backfill: it has no state, or its state is older than
    * `sinceMs`, when the condition of its device began. If a person has cleared the alarm since then, the state is
-   * newer, so a restart does not raise that alarm again.
+   * newer, so a restart does not raise that alarm again. A key whose alarm has evaluated a fresh report needs none.
    */
-  needsBackfill(key: string, sinceMs = -Infinity): boolean {
+  needsBackfill(key: string, present: PresentTopic): boolean {
     const { placed } = this.#deps;
     const slot = placed.isServing(placed.slotOf(key)) ? this.slot(placed.slotOf(key)) : undefined;
     if (slot === undefined || this.isPaused || this.evaluatedKeys?.has(key) === true) return false;
     const state = this.store.find(slot, key);
-    return state === undefined || sinceMs > Math.max(state.usedMs, state.alarm?.atMs ?? 0);
+    if (state === undefined) return !this.evaluatedReports.has(slot, key, present);
+    return (present.sinceMs ?? -Infinity) > Math.max(state.usedMs, state.alarm?.atMs ?? 0);
   }
 
   /**
@@ -462,12 +469,13 @@ export class RuleState {
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.maySkipUseTimeWrite(state, nowMs)) return null;
     this.#restorePosition(slot, state);
-    const { trend } = state;
+    const { trend, reading } = state;
     scheduler?.open();
     const outcome = this.#getDryRun().evaluate(state, event, nowMs);
     scheduler?.close();
     if (outcome === undefined) return null;
     this.#cachePosition(slot, state);
+    this.evaluatedReports.record(slot, state, event, reading);
     if (state.trend !== trend) store.cacheTrend(slot, state);
     if (state.isStored) slot.queriedMs.set(key, state.usedMs);
     return outcome;
@@ -581,6 +589,7 @@ export class RuleState {
 
   /** Loads all keys again, for another version of the rule or to postpone the timers by `shiftMs`. */
   reload(plan: RulePlan, shiftMs = 0): void {
+    this.evaluatedReports.forgetAll(this.time.now());
     this.writeAll();
     for (const slot of this.#deps.slots.values()) {
       if (slot.phase === 'new') continue;
