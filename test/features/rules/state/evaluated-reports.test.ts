@@ -12,8 +12,8 @@ const hot = 'alarm: { raise: value.properties.t > settings.?limit.orValue(90) }'
 const ids = Array.from({ length: 12 }, (_, at) => `d${at.toString(16)}`);
 
 /** Three nodes, and devices that come online with their first report. */
-async function startPlant() {
-  const { fleet, cluster, node } = await startFleet({ protocol: createTimedProtocol() });
+async function startPlant(protocol = createTimedProtocol()) {
+  const { fleet, cluster, node } = await startFleet({ protocol });
   const devices = ids.map((id, at) => fleet.connect(`n${1 + (at % 3)}`, `p/${id}`));
   const startRule = async (text: string) => {
     const runners = cluster.running.map((name) => runRuleText(cluster.node(name), head + text));
@@ -110,6 +110,21 @@ describe('the backfill of a device that has reported since its rule started', ()
     await report({ t: 50 });
     await setLimit(40);
     await report({ p: 1 });
+    assert.deepEqual(await listAlarms(), ids);
+  });
+
+  it('raises the alarm if the report was partial, and the merged values meet the condition', async () => {
+    const timed = createTimedProtocol();
+    const { startRule, report, listAlarms } = await startPlant({
+      ...timed,
+      decode: (message, client) => {
+        const decoded = timed.decode(message, client);
+        return 'properties' in decoded ? { ...decoded, partial: true } : decoded;
+      },
+    });
+    await startRule('alarm: { raise: "value.properties.motor.?t.orValue(0) > 90 && has(value.properties.motor.on)" }');
+    await report({ motor: { t: 95 } });
+    await report({ motor: { on: true } });
     assert.deepEqual(await listAlarms(), ids);
   });
 
