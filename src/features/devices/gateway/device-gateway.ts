@@ -132,6 +132,11 @@ export class DeviceGateway implements Startable {
   #started = false;
   /** Set by `drain`, so it shows that the node stops, and not only this gateway. */
   #isDraining = false;
+  /**
+   * The end of `drain`, or the time of a later command. The last wait counts from then, because the gateways of a node
+   * stop one after the other, and their waits would otherwise add up.
+   */
+  #lastWaitFromMs = 0;
   #stopping: Promise<void> | undefined;
 
   constructor(deps: GatewayDeps, rawOptions: GatewayOptions = {}) {
@@ -239,6 +244,7 @@ export class DeviceGateway implements Startable {
   async drain(limitMs: number): Promise<void> {
     this.#isDraining = true;
     await this.#awaitReplies(Math.min(limitMs, repliesMsMax));
+    this.#lastWaitFromMs = this.#deps.clock.now();
   }
 
   async #awaitReplies(limitMs: number): Promise<void> {
@@ -251,7 +257,8 @@ export class DeviceGateway implements Startable {
   }
 
   async #stop(): Promise<void> {
-    if (this.#isDraining) await this.#awaitReplies(lastRepliesMsMax);
+    const leftMs = this.#lastWaitFromMs + lastRepliesMsMax - this.#deps.clock.now();
+    if (this.#isDraining && leftMs > 0) await this.#awaitReplies(leftMs);
     if (this.#started) await this.#deps.component.stop();
     this.#devices.stop();
   }
@@ -450,6 +457,7 @@ export class DeviceGateway implements Startable {
     this.#counters.commands += 1;
     try {
       if (this.#isDraining && this.#stopping !== undefined) throw new ClusterError('unavailable', movingMessage);
+      if (this.#isDraining) this.#lastWaitFromMs = this.#deps.clock.now();
       const product = this.#deps.products?.find(session.device.product);
       const checked = product?.checkCommand(command.name, command.input);
       if (checked?.isRefused === true) {

@@ -3,7 +3,7 @@ import { bytesToText, textToBytes } from '../../../../../src/base/text.js';
 import { createMqttGateway } from '../../../../../src/features/broker/mqtt-gateway.js';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
 import { join } from './fleet-site.js';
-import { replyTo, Site } from './site.js';
+import { type Peer, replyTo, Site } from './site.js';
 import { connect } from './speeches.js';
 
 /** Connects the device `p/ID` to node b. The returned function replies to its latest command. */
@@ -116,4 +116,43 @@ describe('a device whose node stops @slow', () => {
       await site.settle(stopping);
     });
   }
+
+  for (const { options, seconds } of [
+    { options: {}, seconds: 12 },
+    { options: { drainMs: 0 }, seconds: 2 },
+  ]) {
+    it(`is disconnected after ${seconds} s even if several listeners have unanswered commands`, async () => {
+      const site = await Site.openWith(options, 'b');
+      const ports = [7000, 7001, 7002];
+      const peers: Peer[] = [];
+      for (const port of ports) {
+        await site.listen({ listen: `tcp://b:${port}` }, 'b');
+        peers.push(await (await site.dial(`b:${port}`)).say(`p/${port}/report {}\n`));
+        await site.state(`p/${port}`);
+      }
+      for (const port of ports) await site.command(`p/${port}`, 'fan', {}, { timeoutMs: 30_000 });
+      const { clock } = site.node('a').parts;
+      const [startMs, stopping] = [clock.now(), site.stop('b')];
+      await site.until(() => peers.every((peer) => peer.isClosed));
+      assert.equal(Math.round((clock.now() - startMs) / 1000), seconds);
+      await site.settle(stopping);
+    });
+  }
+
+  it('can reply to a command that it gets while another listener closes', async () => {
+    const site = await Site.open('b');
+    await listen(site, 'tcp');
+    await site.listen({ listen: 'tcp://b:7001' }, 'b');
+    const reply = await connectDevice(site, 'tcp');
+    await (await site.dial('b:7001')).say('p/slow/report {}\n');
+    await site.state('p/slow');
+    await site.command('p/slow', 'fan', {}, { timeoutMs: 30_000 });
+    const stopping = site.stop('b');
+    await site.pass(11_500);
+    const ended = await site.command('p/d', 'fan');
+    await site.pass(1500);
+    reply();
+    assert.equal(await ended(), 'done');
+    await site.settle(stopping);
+  });
 });
