@@ -155,6 +155,7 @@ function toTopics(
   const { device, state, sinceMs, reason, via, edge, labels, parent } = visibleInfo;
   const { product, id } = nameToRef(device);
   const topics: PresentTopic[] = [];
+  const isAwaited = mayReconnect(info, offlineParents);
   if (sinceMs !== undefined) {
     const desired = info.wanted && { version: info.wanted.version, state: info.wanted.state };
     const whole = withoutUndefined({
@@ -172,7 +173,7 @@ function toTopics(
     topics.push({
       topic: stateTopic({ product, id }),
       sinceMs,
-      mayReconnect: mayReconnect(info, offlineParents),
+      mayReconnect: isAwaited,
       read: async () => ({ whole, parts: [{ value: whole, headers: {} }] }),
     });
   }
@@ -180,7 +181,8 @@ function toTopics(
   // other topics.
   if (findTenant(info.device) === tenant && !id.includes('/')) {
     const read = async () => toReports(info.device, await readLatest(node, info.device));
-    topics.push({ topic: reportTopic({ product, id }), connection: findConnection(node, info), read });
+    const connection = findConnection(node, info);
+    topics.push({ topic: reportTopic({ product, id }), mayReconnect: isAwaited, connection, read });
   }
   return topics;
 }

@@ -72,6 +72,7 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
   });
   const dependsOnAbsence =
     ifMissing === 'evaluate' ? testsPresence : (node: ASTNode): boolean => readsAbsence(node, false);
+  let isAbsenceRead: boolean | undefined;
   const timesWithin = times === undefined || within === undefined ? undefined : { count: times, withinMs: within };
   return {
     raise: toPartial(raiseText, raise),
@@ -85,8 +86,9 @@ export function readAlarm(field: FileField, sources: AlarmSources, where: string
     servesAsPrevious: expressions.toPreviousPropertyTest(conditions),
     // Whether the absence of a field has a meaning for the alarm, as in `!has(value.properties.heartbeat)`.
     readsAbsence: () =>
-      [raiseText, clearText].some((text) => text !== '' && dependsOnAbsence(expressions.parse(text))) ||
-      (where !== '' && readsAbsence(expressions.parse(where), true)),
+      (isAbsenceRead ??=
+        [raiseText, clearText].some((text) => text !== '' && dependsOnAbsence(expressions.parse(text))) ||
+        (where !== '' && readsAbsence(expressions.parse(where), true))),
     forMs,
     clearForMs: clearFor,
     times: timesWithin,

@@ -270,7 +270,7 @@ export class PresentState {
       for await (const present of this.#eachPresentTopic(this.#alarmPatternTexts)) {
         const { topic, mayReconnect } = present;
         const template = this.#toMessage(filter, topic, null);
-        // A device that has lost its node may still reconnect, so it is left to the last round.
+        // A device that has lost its node may still reconnect and report, so it is left to the last round.
         if ((mayReconnect === true && !isLast) || !this.#mayNeedBackfill(template, present)) continue;
         await this.#evaluate(template, (await present.read()).parts, (key) => state.needsBackfill(key, present));
       }

@@ -69,6 +69,20 @@ describe('the backfill of a device that has reported since its rule started', ()
     assert.equal(backfills.callCount(), 0);
   });
 
+  it('waits for devices that have lost their node, and then evaluates those that stay away', async () => {
+    const { fleet, cluster, startRule, listAlarms } = await startPlant();
+    for (const id of ids) fleet.connect('n3', `p/${id}`).publish('report', { t: 95 });
+    await cluster.pass(40_000);
+    cluster.kill('n3', 'reset');
+    await cluster.pass(15_000);
+    await startRule(hot);
+    assert.equal(backfills.callCount(), 0);
+    const [returning, absent] = [ids.slice(0, 8), ids.slice(8)];
+    for (const id of returning) fleet.connect('n2', `p/${id}`).publish('report', { t: 21 });
+    await cluster.pass(80_000);
+    assert.deepEqual([await listAlarms(), backfills.callCount()], [absent, absent.length]);
+  });
+
   it('raises the alarm if a setting has changed since', async () => {
     const { startRule, setLimit, report, listAlarms } = await startPlant();
     await startRule(hot);
