@@ -8,7 +8,7 @@ import { builtCommand } from './built-package.js';
 
 /**
  * For each of the given loads of the event loop, it allocates until two full collections have passed, and keeps the last 64 MB.
- * A load between 0 and 1 is the share of the seconds in which the event loop is never idle.
+ * A load between 0 and 1 is the share of the seconds in which the event loop is never idle. Before the first load, the loop is idle for `IDLE_START_MS`.
  * It prints the largest sizes during the last load, in MiB, and ends the process before the node starts.
  */
 const workload = `
@@ -16,6 +16,7 @@ import { getHeapSpaceStatistics } from 'node:v8';
 import { constants } from 'node:perf_hooks';
 const kept = [];
 let young, old, collections;
+const idleStart = [{ utilization: 0, active: 0, idle: Number(process.env.IDLE_START_MS) }];
 new PerformanceObserver((list) => {
   collections += list.getEntries().filter(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR).length;
 }).observe({ entryTypes: ['gc'] });
@@ -23,6 +24,7 @@ for (const load of process.env.LOADS.split(',').map(Number)) {
   const sampleMs = load === 0 ? 10_000 : 1000;
   let samples = 0;
   performance.eventLoopUtilization = (since) => {
+    if (since !== undefined && idleStart.length > 0) return idleStart.pop();
     const utilization = Number(since !== undefined && (samples++ % 4) / 4 < load);
     return { utilization, active: sampleMs * utilization, idle: sampleMs * (1 - utilization) };
   };
@@ -59,7 +61,7 @@ for (const program of programs.length > 0 ? programs : [process.execPath]) {
     async function measure(
       loads: readonly number[],
       flags: readonly string[],
-      options = '',
+      variables: Readonly<Record<string, string>> = {},
     ): Promise<{ young: number; old: number }> {
       const words = [
         '--max-old-space-size=4096',
@@ -69,7 +71,7 @@ for (const program of programs.length > 0 ? programs : [process.execPath]) {
         '--load',
         join(folder, 'workload.mjs'),
       ];
-      const env = { LOADS: loads.join(), NODE_OPTIONS: options };
+      const env = { LOADS: loads.join(), IDLE_START_MS: '10000', ...variables };
       const { stdout, stderr } = await promisify(execFile)(program, words, {
         env,
         timeout: 60_000,
@@ -95,13 +97,18 @@ for (const program of programs.length > 0 ? programs : [process.execPath]) {
       assert.ok(young <= 50 && old < 190, `${young} MiB young, ${old} MiB old`);
     });
 
+    it('grows for short spikes while the node starts', async () => {
+      const { young, old } = await measure([0.5], atomic, { IDLE_START_MS: '0' });
+      assert.ok(young > 50 || old >= 190, `${young} MiB young, ${old} MiB old`);
+    });
+
     it('has a small young generation again after a busy time', async () => {
       const { young } = await measure([1, 0, 0], []);
       assert.ok(young <= 50, `${young} MiB young`);
     });
 
     it('has the size that the user has set', async () => {
-      const { young } = await measure([0], atomic, '--max_semi_space_size=32');
+      const { young } = await measure([0], atomic, { NODE_OPTIONS: '--max_semi_space_size=32' });
       assert.ok(young > 50, `${young} MiB young`);
     });
   });

@@ -42,6 +42,11 @@ const sampleMs = 1000;
  */
 const busyAfterMs = 5000;
 const calmAfterMs = 10_000;
+/**
+ * In this time after its start, one busy sample makes the process busy. A starting node loads its data, and its heap
+ * would otherwise need a major GC for each growth by `growingPercent`.
+ */
+const startMs = 10_000;
 
 /**
  * Makes V8 reserve less unused memory while the process is not busy. A busy process gets V8's defaults, which use less
@@ -54,12 +59,14 @@ export function sizeHeap(): void {
   let sampled = performance.eventLoopUtilization();
   let calmForMs = calmAfterMs;
   let busyForMs = 0;
+  let runningMs = 0;
   // V8 resizes the heap only during a GC, so no timer is needed.
   new PerformanceObserver(() => {
     const { idle, active, utilization } = performance.eventLoopUtilization(sampled);
     if (idle + active >= sampleMs) {
       busyForMs = utilization > busyUtilization ? busyForMs + idle + active : 0;
-      const isBusy = calmForMs < calmAfterMs ? busyForMs > 0 : busyForMs >= busyAfterMs;
+      const isBusy = runningMs < startMs || calmForMs < calmAfterMs ? busyForMs > 0 : busyForMs >= busyAfterMs;
+      runningMs += idle + active;
       calmForMs = isBusy ? 0 : calmForMs + idle + active;
       sampled = performance.eventLoopUtilization();
     }
