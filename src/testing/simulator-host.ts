@@ -77,8 +77,13 @@ export class SimHost {
   /** Number of datagrams in `#arrivals` and `#blockedArrivals`. Never above `#datagramQueueMax`. */
   #datagramsWaiting = 0;
   #phase: 'timers' | 'arrivals' | 'turn-ends' = 'timers';
-  /** Number of events that the current phase may still run. The timers phase has no limit. */
+  /** Number of events that the current phase may still run. The timers phase is limited by time instead. */
   #phaseEventsLeft = 0;
+  /**
+   * Simulated time at which the first timer of the current phase ran. As in Node, a timer that expires later waits for
+   * the next turn. Otherwise slow timers could keep a process from ever reading a packet.
+   */
+  #timersBeganAt: number | undefined;
   /** Simulated time until which the process is blocked. */
   #busyUntil = 0;
   /** Simulated time until which `blockIo` holds back all traffic. */
@@ -137,6 +142,7 @@ export class SimHost {
    * Blocks the process for this long, as a long computation does. Code under test can call it to state its own cost.
    */
   spend(durationMs: number): void {
+    if (this.#isIdle()) this.#timersBeganAt = undefined;
     this.#busyUntil = Math.max(this.#busyUntil, this.#simulator.now()) + durationMs;
   }
 
@@ -261,12 +267,14 @@ export class SimHost {
   #runOrQueueTimer(event: HostEvent): void {
     const { run } = event;
     if (run === undefined) return;
+    event.expiredAt = this.#simulator.now();
     if (!this.#isIdle()) {
       this.#timers.push(event);
       this.#scheduleStep();
       return;
     }
     this.#phase = 'timers';
+    this.#timersBeganAt = event.expiredAt;
     this.#runNow(run);
   }
 
@@ -292,6 +300,7 @@ export class SimHost {
 
   #scheduleStep(): void {
     if (this.#isStepScheduled || this.#running) return;
+    if (this.#isIdle()) this.#timersBeganAt = undefined;
     this.#isStepScheduled = true;
     const generation = this.#generation;
     const step = (): void => {
@@ -322,7 +331,9 @@ export class SimHost {
   /** Takes the next event of the current phase. If there is none, moves to the next phase and returns `undefined`. */
   #nextOfPhase(): (() => void) | undefined {
     if (this.#phase === 'timers') {
-      if (this.#timers.size > 0) return this.#timers.shift()?.run;
+      this.#timersBeganAt ??= this.#simulator.now();
+      const { expiredAt = Number.POSITIVE_INFINITY } = this.#timers.first ?? {};
+      if (expiredAt <= this.#timersBeganAt) return this.#timers.shift()?.run;
       this.#enterArrivals();
     } else if (this.#phase === 'arrivals') {
       if (this.#phaseEventsLeft > 0 && this.#arrivals.size > 0) return this.#nextArrival();
@@ -332,6 +343,7 @@ export class SimHost {
       return this.#afterTurnCallbacks.shift()?.run;
     } else {
       this.#phase = 'timers';
+      this.#timersBeganAt = undefined;
     }
     return undefined;
   }
@@ -384,6 +396,8 @@ interface HostEvent {
   /** `undefined` after it was cancelled. */
   run: (() => void) | undefined;
   readonly isDatagram: boolean;
+  /** Simulated time at which a timer expired. */
+  expiredAt?: number;
 }
 
 /** Converts simulated time to a machine's time and back. */
@@ -418,6 +432,10 @@ class Fifo {
 
   get size(): number {
     return this.#events.length - this.#head;
+  }
+
+  get first(): HostEvent | undefined {
+    return this.#events[this.#head];
   }
 
   push(event: HostEvent): void {

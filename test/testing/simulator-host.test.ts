@@ -34,6 +34,15 @@ describe('simulated host', () => {
     assert.deepEqual(ran, ['first@1', 'second@3', 'end@5', 'timer@7']);
   });
 
+  // Node.js 20, 22 and 24 do the same.
+  it('reads packets before a timer that expires while an earlier one runs', () => {
+    const { simulator, host, ran, log } = make({ eventCostMs: 4 });
+    for (const dueMs of [1, 1, 3]) host.clock.setTimer(toMonotonicMs(dueMs), log(`timer of ${dueMs}`));
+    at(simulator, 4, () => host.arrive('datagram', log('packet')));
+    simulator.run(20);
+    assert.deepEqual(ran, ['timer of 1@1', 'timer of 1@5', 'packet@9', 'timer of 3@13']);
+  });
+
   it('delivers 32 I/O events before it checks timers', () => {
     const { simulator, host, ran, log } = make();
     host.pause(10);

@@ -245,18 +245,22 @@ describe('the CPU time of nodes with strict keys @slow', () => {
     { eventCostMs: 1, withinMs: 15_000 },
     { eventCostMs: 5, withinMs: 25_000 },
   ]) {
-    it(`names the cause when a node is removed before it can judge itself (${eventCostMs} ms per event)`, async () => {
-      await start();
-      const { cluster } = nodes;
-      c.eventCostMs = eventCostMs;
-      const end = c.starve(2, 400);
-      await cluster.pass(withinMs);
-      assert.equal(cluster.node('a').members().length, 2);
-      assert.match(listFindings(cluster, 'a').join(), /^at-risk: Node c is starved of CPU time/);
-      end();
-      c.eventCostMs = 0.005;
-      await cluster.until(() => listFindings(cluster, 'a').length === 0);
-    });
+    // The outcome must not depend on which timers are next when the starvation begins.
+    for (const offsetMs of [0, 200, 400, 600, 800]) {
+      it(`names the cause when a node is removed before it can judge itself (${eventCostMs} ms per event, from ${offsetMs} ms)`, async () => {
+        await start();
+        const { cluster } = nodes;
+        await cluster.pass(offsetMs);
+        c.eventCostMs = eventCostMs;
+        const end = c.starve(2, 400);
+        await cluster.pass(withinMs);
+        assert.equal(cluster.node('a').members().length, 2);
+        assert.match(listFindings(cluster, 'a').join(), /^at-risk: Node c is starved of CPU time/);
+        end();
+        c.eventCostMs = 0.005;
+        await cluster.until(() => listFindings(cluster, 'a').length === 0);
+      });
+    }
   }
 
   it('does not report a single pause as starvation, even if the node is removed meanwhile', async () => {
