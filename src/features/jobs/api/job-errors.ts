@@ -2,7 +2,7 @@
  * The errors with which the handler of a job overrides the job's retry policy. They are recognized by a field and not
  * by their class, because a program may load this package twice.
  */
-import { readField } from '../../../base/errors.js';
+import { type ErrorContext, readField } from '../../../base/errors.js';
 import { checkOptionNames, optionError } from '../../../base/option-checks.js';
 import { findGivenMs } from '../../../config/given-time.js';
 import type { JobTime } from '../options.js';
@@ -33,7 +33,7 @@ export class RetryLaterError extends Error {
   /** @internal */
   readonly jobRetry: RetryTime;
 
-  constructor(message: string, options: JobTime & { readonly cause?: unknown }) {
+  constructor(message: string, options: JobTime & Pick<ErrorContext, 'cause'>) {
     checkOptionNames(options, optionNames, 'RetryLaterError');
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.jobRetry = toRetryTime(options);
