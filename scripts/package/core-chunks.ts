@@ -10,7 +10,7 @@ const smallEntry = 'src/node/core.ts';
  * To read and parse a large file takes large blocks for a moment. Once such a block is freed, the allocator of glibc stops giving blocks
  * of that size back to the system. With the core in one file, each process keeps 5 MB more.
  */
-const chunkBytes = 250_000;
+const chunkBytes = 280_000;
 
 /** Begins the names of the entries that only cut the core. Their own outputs are of no use. */
 export const cutPrefix = 'core-cut-';
