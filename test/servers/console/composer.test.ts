@@ -174,9 +174,13 @@ describe('the rule composer in Chromium', function inChromium() {
     await tab.open('rules?name=written');
     await tab.see('# For the night shift');
     await group('Other fields').getByText('spread').waitFor();
-    await eventually('the node is watched', () => actionServicesOf(node).onStep !== undefined);
-    report('b1', { temperature: 40, mode: 'eco' });
-    await group('2. Publish').getByText('1 skipped').waitFor();
+    // The counts restart when the stored text arrives, so a single report could go to the earlier subscription.
+    await eventually('the second step counts a skipped report', () => {
+      report('b1', { temperature: 40, mode: 'eco' });
+      return group('2. Publish')
+        .getByText(/[1-9]\d* skipped/)
+        .isVisible();
+    });
     await tab.button('Move step 1 down').press('Enter');
     await page.locator('[aria-label="Move step 2 down"]:focus').waitFor();
     await tab.button('Add action').press('Enter');
