@@ -13,7 +13,7 @@ import { reportTopic } from '../../devices/api/device-topic.js';
 import type { Alarm } from '../api/rule-state.js';
 import { activeAlarms } from '../cluster/cluster-alarms.js';
 import { serveAlarms } from '../cluster/serve-alarms.js';
-import { placeOf } from '../receivers/machine/message-queue.js';
+import { placeOf } from '../receivers/machine/alarm-place.js';
 import { receiversOf } from '../receivers/node-receivers.js';
 import type { Announced, EdgeRequest, HubMessage } from '../../edge/api/alarm-channel.js';
 import {
@@ -22,8 +22,9 @@ import {
   edgeAlarmsContract,
   edgeAlarmsMax,
   edgeTimeoutMs,
+  toIdAtEdge,
 } from './edge-alarms-contract.js';
-import { readEdgeAlarm, toIdAtEdge } from './read-edge-alarm.js';
+import { readEdgeAlarm } from './read-edge-alarm.js';
 import { findTwins } from './with-edge-alarms.js';
 
 /** Interval at which an acknowledgement on one side is copied to the other side's alarm. */

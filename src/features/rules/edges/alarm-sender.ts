@@ -13,7 +13,8 @@ import type { Alarm, AlarmDelivery } from '../api/rule-state.js';
 import { activeAlarms, readAlarmCommand } from '../cluster/cluster-alarms.js';
 import { peersContract } from '../cluster/peers-contract.js';
 import { addDeliveries } from '../receivers/add-deliveries.js';
-import { anyAlarmId, placeOf } from '../receivers/machine/message-queue.js';
+import { placeOf } from '../receivers/machine/alarm-place.js';
+import { anyAlarmId } from '../receivers/machine/message-queue.js';
 import { queueToRole } from '../receivers/stored-queue.js';
 import { alarmTopic } from '../state/alarm-topic.js';
 import type {

@@ -40,3 +40,8 @@ export const edgeAlarmsContract = defineService('scalebus.edge-alarms', {
     relay: call<{ readonly edge: string; readonly request: EdgeRequest }, Alarm | Announced | null>(),
   },
 });
+
+/** Returns the id that an alarm has at its edge. The hub puts the edge's name and a colon before it. */
+export function toIdAtEdge({ id, edge = '' }: Alarm): string {
+  return id.slice(edge.length + 1);
+}

@@ -80,8 +80,3 @@ export function readEdgeAlarm(input: unknown, edge: Principal, publish: readonly
   // The hub and other edges can have an alarm with the same id.
   return { ...alarm, id: `${edge.name}:${alarm.id}`, edge: edge.name, ...(device !== undefined && { device }) };
 }
-
-/** Returns the id that an alarm has at its edge. */
-export function toIdAtEdge({ id, edge = '' }: Alarm): string {
-  return id.slice(edge.length + 1);
-}

@@ -9,12 +9,17 @@ import { eachPage } from '../../../host/operations/paging.js';
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest, Alarms } from '../api/rule-state.js';
 import type { AlarmCommand } from '../cluster/peers-contract.js';
 import { placeWithDevice } from '../receivers/alarm-places.js';
-import { placeOf } from '../receivers/machine/message-queue.js';
+import { placeOf } from '../receivers/machine/alarm-place.js';
 import { alarmToCursor } from '../state/alarm-cursor.js';
 import { findStringField, readAlarmRequest } from '../state/alarm-requests.js';
 import type { Announced, EdgeRequest } from '../../edge/api/alarm-channel.js';
-import { type EdgeAlarmList, type EdgeAlarmQuery, edgeAlarmsContract, edgeTimeoutMs } from './edge-alarms-contract.js';
-import { toIdAtEdge } from './read-edge-alarm.js';
+import {
+  type EdgeAlarmList,
+  type EdgeAlarmQuery,
+  edgeAlarmsContract,
+  edgeTimeoutMs,
+  toIdAtEdge,
+} from './edge-alarms-contract.js';
 
 type ActiveAlarms = Pick<Alarms, 'list' | 'acknowledge' | 'clear'>;
 type Rpc = HostNode['rpc'];

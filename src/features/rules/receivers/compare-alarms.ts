@@ -4,7 +4,7 @@ import { eachPage } from '../../../host/operations/paging.js';
 import type { Alarm } from '../api/rule-state.js';
 import { activeAlarms } from '../cluster/cluster-alarms.js';
 import { peersContract } from '../cluster/peers-contract.js';
-import { placeOf } from './machine/message-queue.js';
+import { placeOf } from './machine/alarm-place.js';
 import { SentByEdges } from './sent-by-edges.js';
 import { type StoredQueue, toQueuedAlarm } from './stored-queue.js';
 

@@ -12,14 +12,8 @@ import { AlarmMessages, toStepItemId } from '../steps/alarm-messages.js';
 import { chatBytesMax, NotifySteps, type StepMessage, type StepMessages, toHash } from '../steps/notify-steps.js';
 import { readDeferred, readRetryAfterMs } from '../steps/retry-after.js';
 import { isFinal } from '../steps/step-parts.js';
-import {
-  type Batch,
-  narrowTo,
-  placeOf,
-  type QueuedMessage,
-  sendBackoff,
-  type SendResult,
-} from './machine/message-queue.js';
+import { placeOf } from './machine/alarm-place.js';
+import { type Batch, narrowTo, type QueuedMessage, sendBackoff, type SendResult } from './machine/message-queue.js';
 import { StoredQueue, toQueuedAlarm } from './stored-queue.js';
 
 /** Maximum number of alarms per call to a queue, for when a rule ends many alarms together. */

@@ -3,7 +3,8 @@ import type { Alarm } from '../api/rule-state.js';
 import { isSentByEdge } from '../edges/announced-at-edge.js';
 import { type KnownAlarms, readKnownAlarms } from '../edges/with-edge-alarms.js';
 import { placeWithDevice } from './alarm-places.js';
-import { edgeLine, placeOf, type QueuedMessage } from './machine/message-queue.js';
+import { placeOf } from './machine/alarm-place.js';
+import { edgeLine, type QueuedMessage } from './machine/message-queue.js';
 import type { StoredQueue } from './stored-queue.js';
 
 const outcome = { state: 'sent', failures: 0 } as const;

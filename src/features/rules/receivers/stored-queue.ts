@@ -20,12 +20,12 @@ import type { RoleName } from '../state/role-names.js';
 import { createLocalRole, readList, type RuleRole, type SlotChange, writeList } from '../state/rule-role.js';
 import { findFollowedTwin, isCoveredBy, placeOfChange } from './alarm-places.js';
 import { rankOf } from './machine/alarm-rank.js';
+import { placeOf } from './machine/alarm-place.js';
 import {
   type Arrival,
   type Batch,
   keyOf,
   MessageQueue,
-  placeOf,
   type QueuedMessage,
   type QueueSummary,
   type SendResult,

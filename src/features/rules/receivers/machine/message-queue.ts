@@ -16,6 +16,7 @@ import { hashText } from '../../../../base/hash.js';
 import { type Backoff, retryDelayMs } from '../../../../base/time/backoff.js';
 import type { RuleMessage } from '../../api.js';
 import type { Alarm, AlarmDelivery, AlarmSeverity } from '../../api/rule-state.js';
+import { placeOf } from './alarm-place.js';
 import { rankOf } from './alarm-rank.js';
 import { dayMs } from '../../machine/window-calendar.js';
 
@@ -169,11 +170,6 @@ export const edgeLine = 'edge';
 
 /** In a query for deliveries, this id selects the newest messages about a key, whichever alarm they are about. */
 export const anyAlarmId = '*';
-
-/** Returns the `place` of the messages about an alarm. */
-export function placeOf({ rule, key }: Pick<Alarm, 'rule' | 'key'>): string {
-  return `${rule} ${key}`;
-}
 
 /** Returns the record key of a message. */
 export function keyOf({ place, line }: QueuedMessage): string {

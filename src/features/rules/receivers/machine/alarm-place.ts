@@ -1,0 +1,6 @@
+import type { Alarm } from '../../api/rule-state.js';
+
+/** Returns the `place` of the messages about an alarm. */
+export function placeOf({ rule, key }: Pick<Alarm, 'rule' | 'key'>): string {
+  return `${rule} ${key}`;
+}
