@@ -12,14 +12,13 @@ const ignore = (): void => undefined;
 /** The user's web server, at which all webhooks and HTTP bridges of a simulation arrive. Only one can exist at a time. */
 export class WebServer {
   readonly requests: { readonly path: string; readonly headers: HttpRequest['headers']; readonly body: unknown }[] = [];
-  readonly #stub;
 
   constructor({ simulator: clock, network }: SimCluster) {
     // A bridge opens a plain connection to see whether its server is up.
     void network.machine('web').connections.listen({ host: 'web', port: 80 }, (connection) => {
       connection.listen({ onBytes: ignore, onDrain: ignore, onClosed: ignore });
     });
-    this.#stub = mock.method(HttpClient.prototype, 'request', async ({ path, headers, body, signal }: HttpRequest) => {
+    mock.method(HttpClient.prototype, 'request', async ({ path, headers, body, signal }: HttpRequest) => {
       await sleep(clock, oneWayMs);
       this.requests.push({ path, headers, body: JSON.parse(sentToText(body ?? 'null')) });
       await sleep(clock, oneWayMs);
@@ -29,8 +28,7 @@ export class WebServer {
   }
 
   stop(): void {
-    this.#stub.mock.restore();
-    // The tracker would otherwise keep every call, and with it the whole cluster.
-    this.#stub.mock.resetCalls();
+    // After `restore` alone, the tracker would keep the stub, and with it the whole cluster.
+    mock.reset();
   }
 }
