@@ -27,8 +27,9 @@ const timesUsualMax = 2;
 const turnMsMax = 100;
 const ruleCount = 150;
 const cases = ['alone', 'flood with a quota', 'flood without a quota'] as const;
+const sources = ['without messages', 'on another node', 'on the same node'] as const;
 
-/** The last word is the data directory of a neighbour, or the mark with which a sender tags its messages. */
+/** The last word is the data directory of a neighbour, or the mark with which a flood tags its messages. */
 const [role, url = '', setting] = process.argv.slice(2).filter((word) => word !== '--smoke');
 let watch: { readonly delays: IntervalHistogram; readonly turn: LongestTurn } | undefined;
 // A child must not outlive a bench that has failed.
@@ -44,29 +45,47 @@ else await compare();
 
 /** The broker, the flood and the probe are three processes, so that only the broker can delay the probe. */
 async function compare(): Promise<void> {
-  const data = mkdtempSync(join(tmpdir(), 'bench-tenants-'));
   const parts: Figures[] = [];
+  if (!process.argv.includes('--rules')) parts.push(await measureOnNewNode(0, {}, measureFloods));
   for (const qos of [0, 1] as const) {
-    const own = { data: join(data, `bench-${qos}`), ...(qos === 1 && ({ copies: 2 } as const)) };
-    const node = createNode({ name: 'bench', port: 0, seeds: [], registry: true, logger: false, ...own });
-    await node.start();
-    const at = await startBroker(node, qos);
-    if (qos === 0 && !process.argv.includes('--rules')) parts.push(await measureFloods(node, at));
-    parts.push(await measureRules(node, at, qos, join(data, 'neighbour')));
-    await node.stop();
+    for (const source of sources) {
+      const replication = qos === 0 ? {} : ({ copies: 2 } as const);
+      parts.push(await measureOnNewNode(qos, replication, (place) => measureRules(place, qos, source)));
+    }
   }
-  for (const [index, target] of (['a hanging server', 'a full stream'] as const).entries()) {
-    const own = { data: join(data, `stuck-${index}`), copies: 1 } as const;
-    const node = createNode({ name: 'bench', port: 0, seeds: [], registry: true, logger: false, ...own });
-    await node.start();
-    parts.push(await measureStuck(node, await startBroker(node, 1), target));
-    await node.stop();
+  for (const target of ['a hanging server', 'a full stream'] as const) {
+    parts.push(await measureOnNewNode(1, { copies: 1 }, (place) => measureStuck(place, target)));
   }
   show(
     parts.flatMap(({ rows }) => rows),
     isSmoke ? [] : parts.flatMap(({ goals }) => goals),
   );
-  rmSync(data, { recursive: true });
+}
+
+/**
+ * Each part gets a new node. A tenant's rules have a CPU quota, so they need minutes for the messages of one case, and would be busy with them
+ * throughout the next one.
+ */
+async function measureOnNewNode(
+  qos: 0 | 1,
+  replication: { readonly copies?: 1 | 2 },
+  measure: (place: Place) => Promise<Figures>,
+): Promise<Figures> {
+  const folder = mkdtempSync(join(tmpdir(), 'bench-tenants-'));
+  const own = { data: join(folder, 'bench'), ...replication };
+  const node = createNode({ name: 'bench', port: 0, seeds: [], registry: true, logger: false, ...own });
+  await node.start();
+  const figures = await measure({ node, at: await startBroker(node, qos), folder });
+  await node.stop();
+  rmSync(folder, { recursive: true });
+  return figures;
+}
+
+/** A running node, the URL of its broker, and a folder for further data directories. */
+interface Place {
+  readonly node: ClusterNode;
+  readonly at: string;
+  readonly folder: string;
 }
 
 interface Figures {
@@ -93,7 +112,7 @@ async function startBroker(node: ClusterNode, qos: 0 | 1): Promise<string> {
   return broker.urls[0] ?? '';
 }
 
-async function measureFloods(node: ClusterNode, at: string): Promise<Figures> {
+async function measureFloods({ node, at }: Place): Promise<Figures> {
   // Messages of an earlier flood can still arrive. They must not pass for those of the current one, so each flood has its mark.
   let [flooded, marked, mark] = [0, 0, 0];
   const counting = node.bus.subscribe('/$tenant/loud/mqtt/**', ({ value }) => {
@@ -134,7 +153,11 @@ async function measureFloods(node: ClusterNode, at: string): Promise<Figures> {
 }
 
 /** The rules run on this node, which is the older one. The probe is always its client. */
-async function measureRules(node: ClusterNode, at: string, qos: 0 | 1, data: string): Promise<Figures> {
+async function measureRules(
+  { node, at, folder }: Place,
+  qos: 0 | 1,
+  source: (typeof sources)[number],
+): Promise<Figures> {
   const [from, field, sender] =
     qos === 0
       ? ['/mqtt/in', 'json(value).temperature', 'feed']
@@ -145,47 +168,31 @@ async function measureRules(node: ClusterNode, at: string, qos: 0 | 1, data: str
   });
   const text = [toDocuments({ messagesPerSecondMax: 2 * quota }), ...rules].join('\n---\n');
   await node.resources.wait((await node.resources.apply([{ file: 'bench', text }])).revision);
-  const other = start('neighbour', node.address, ...(qos === 0 ? [] : [data]));
+  const other = start('neighbour', node.address, ...(qos === 0 ? [] : [join(folder, 'neighbour')]));
   const [there] = await once(other, 'message');
-  // The rules can still work off the messages of an earlier case. So each case sends its own temperature, and only its outputs count.
-  let [outputs, temperature] = [0, 20];
-  node.bus.subscribe('/$tenant/loud/out/0', ({ value }) => {
-    if (typeof value === 'object' && value !== null && 't' in value && value.t === temperature) outputs += 1;
-  });
-  const rows = [];
-  const level = qos === 0 ? '' : ' at QoS 1';
-  for (const [name, sendsAt] of [
-    [`${ruleCount} rules without messages${level}`, undefined],
-    [`${ruleCount} rules on another node${level}`, String(there)],
-    [`${ruleCount} rules on the same node${level}`, at],
-  ] as const) {
-    temperature += 1;
-    const loud = sendsAt === undefined ? undefined : start(sender, sendsAt, String(temperature));
-    const quiet = start('probe', at);
-    await askTurns(other);
-    takeTurns();
-    outputs = 0;
-    await once(quiet, 'message');
-    const [p99Ms] = await once(quiet, 'message');
-    if (loud !== undefined) await extendSmokePhase(`an output of ${name}`, () => outputs > 0);
-    const [own, others] = [takeTurns(), await askTurns(other)];
-    const turns = { turnMs: Math.max(own.turnMs, others.turnMs), turnCpuMs: Math.max(own.turnCpuMs, others.turnCpuMs) };
-    assert.equal(outputs > 0, loud !== undefined, `${name}: ${outputs} outputs`);
-    rows.push({ name, p99Ms: Number(Number(p99Ms).toFixed(2)), ...turns });
-    loud?.kill();
-    await node.rpc.invoke('scalebus.mqtt', 'kick', 'tenant--loud.c0');
-  }
+  let outputs = 0;
+  node.bus.subscribe('/$tenant/loud/out/0', () => (outputs += 1));
+  const name = `${ruleCount} rules ${source}${qos === 0 ? '' : ' at QoS 1'}`;
+  const loud =
+    source === 'without messages' ? undefined : start(sender, source === 'on the same node' ? at : String(there));
+  const quiet = start('probe', at);
+  await askTurns(other);
+  takeTurns();
+  await once(quiet, 'message');
+  const [p99Ms] = await once(quiet, 'message');
+  if (loud !== undefined) await extendSmokePhase(`an output of ${name}`, () => outputs > 0);
+  const [own, others] = [takeTurns(), await askTurns(other)];
+  const turns = { turnMs: Math.max(own.turnMs, others.turnMs), turnCpuMs: Math.max(own.turnCpuMs, others.turnCpuMs) };
+  assert.equal(outputs > 0, loud !== undefined, `${name}: ${outputs} outputs`);
+  const row = { name, p99Ms: Number(Number(p99Ms).toFixed(2)), ...turns };
+  loud?.kill();
   other.kill();
   await once(other, 'exit');
-  return { rows, goals: rows.slice(1).flatMap(toGoals) };
+  return { rows: [row], goals: loud === undefined ? [] : toGoals(row) };
 }
 
 /** The longest turn while the actions of the rules are stuck, and after the repair. The probe is the client of another tenant. */
-async function measureStuck(
-  node: ClusterNode,
-  at: string,
-  target: 'a hanging server' | 'a full stream',
-): Promise<Figures> {
+async function measureStuck({ node, at }: Place, target: 'a hanging server' | 'a full stream'): Promise<Figures> {
   const server = start('serve');
   const origin = String((await once(server, 'message'))[0]);
   const apply = async (events: number): Promise<void> => {
@@ -299,14 +306,14 @@ async function neighbour(): Promise<void> {
 async function feed(): Promise<void> {
   const client = await connect('loud', 'c0');
   setInterval(() => {
-    for (let left = quota / 10; left > 0; left -= 1) client.publish('in', `{"temperature":${setting}}`);
+    for (let left = quota / 10; left > 0; left -= 1) client.publish('in', '{"temperature":20}');
   }, 100);
 }
 
 /** A device that keeps as many reports open as the broker allows by default. The first ones wait for the directory. */
 async function report(): Promise<void> {
   const client = await connect('loud', 'c0');
-  const send = (): void => void client.publish('boiler/b1/report', `{"temperature":${setting}}`, { qos: 1 }, send);
+  const send = (): void => void client.publish('boiler/b1/report', '{"temperature":20}', { qos: 1 }, send);
   for (let left = 64; left > 0; left -= 1) send();
 }
 
