@@ -124,7 +124,7 @@ export const others: readonly Other[] = [
   {
     name: 'fleet',
     summary:
-      'real nodes update 10,000 MQTT devices, and take the reports of 100,000 while one node is killed and wiped; --storm runs the reconnect storms',
+      'real nodes update 10,000 MQTT devices, and take the reports of 18,000 for each core while one node is killed and wiped; --storm runs the reconnect storms',
     smoke: false,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/fleet/main.ts', args),

@@ -1,6 +1,6 @@
 /** A large fleet on real sockets reports to nodes with three replicas, a rule, a stream and a history. One node is killed and wiped. */
 import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Agent, Crew } from '../harness/agents.js';
 import { pause } from '../harness/clock.js';
@@ -13,7 +13,9 @@ import type { Progress, RoamingSetup } from '../plant/roaming-fleet.js';
 const words = process.argv.slice(2).flatMap((word) => word.split('='));
 /** `--partitions N`, for the history and the stream. */
 const partitions = words.includes('--partitions') ? Number(words.splice(words.indexOf('--partitions'), 2)[1]) : 1;
-const count = Number(words.find((word) => !word.startsWith('--')) ?? 100_000);
+/** All nodes share this machine, and a fleet that needs more nodes than it has cores measures only their overload. */
+const defaultCount = Math.min(100_000, 18_000 * availableParallelism());
+const count = Number(words.find((word) => !word.startsWith('--')) ?? defaultCount);
 /** Each device reports once in a round. */
 const roundSeconds = process.argv.includes('--smoke') ? 6 : 90;
 const rate = count / roundSeconds;
