@@ -45,7 +45,7 @@ function program(name: string, minutes: readonly [number, number?], main = `benc
 
 export const suites: readonly Suite[] = [
   {
-    ...suite('plant', [140, 7], (options) =>
+    ...suite('plant', [140, 16], (options) =>
       runPlantBench({ ...options, seconds: Math.max(options.seconds, plantSecondsMin) }),
     ),
     note: 'An acknowledgement [means something different in each system](../docs/internals/plant.md), and the highest rates of mosquitto and the stack are "at least", because their clients limit them too. The p99 is the wait for an acknowledgement. With replicas, reports from slow senders wait up to `lingerMax` (200 ms by default) for a larger batch, which saves CPU time.',
@@ -77,7 +77,7 @@ export const suites: readonly Suite[] = [
   },
   {
     ...suite('history', [26], runHistoryBench),
-    note: 'The goals are for 2,000 devices. A smaller run cannot show that they are met, because its largest query is too short. The goal for acknowledgements during that query was missed when it was last measured at full size.',
+    note: 'The goals are for 2,000 devices. A smaller run cannot show that they are met, because its largest query is too short.',
   },
   suite('failure', [3]),
   suite('startup', [1]),

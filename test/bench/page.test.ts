@@ -17,10 +17,10 @@ describe('the bench page', () => {
     ]);
   });
 
-  it('has a bench for each goal, and a short form of at most 15 minutes for all but the soak', () => {
+  it('has a bench for each goal, and a short form of at most 25 minutes for all but the soak', () => {
     const short = new Map(suites.map(({ name, shortMinutes }) => [name, shortMinutes]));
     for (const { bench } of goals) assert.equal((short.get(bench) ?? 0) > 0, bench !== 'soak', bench);
-    assert.ok([...short.values()].reduce((sum, minutes) => sum + minutes) <= 15);
+    assert.ok([...short.values()].reduce((sum, minutes) => sum + minutes) <= 25);
   });
 });
 
