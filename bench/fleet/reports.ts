@@ -13,7 +13,7 @@ import type { Progress, RoamingSetup } from '../plant/roaming-fleet.js';
 const words = process.argv.slice(2).flatMap((word) => word.split('='));
 /** `--partitions N`, for the history and the stream. */
 const partitions = words.includes('--partitions') ? Number(words.splice(words.indexOf('--partitions'), 2)[1]) : 1;
-/** All nodes share this machine, and a fleet that needs more nodes than it has cores measures only their overload. */
+/** All nodes share this machine, so a fleet that is too large for its cores measures only their overload. */
 const defaultCount = Math.min(100_000, 18_000 * availableParallelism());
 const count = Number(words.find((word) => !word.startsWith('--')) ?? defaultCount);
 /** Each device reports once in a round. */

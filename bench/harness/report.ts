@@ -147,9 +147,10 @@ function head(): string {
     'This page has the current figures of scalebus, of the bare sockets of Node.js (`limit`) and of other systems: one run of each case, with its machine and commit.',
     '[The overview](README.md) lists the benchmarks that have no current figures, and [the method](METHOD.md) says how they are measured. `npm run bench -- all` measures and writes the whole page.',
     '',
-    '- Compare only within a case. On a shared machine, two runs of one commit can differ by a third or more, also in their ratios.',
+    '- Compare only within a case. The speed of a shared machine can change twofold within an hour, and ratios by a third or more.',
     '- The column `±%` is the spread of the rounds. The ratios of the headline cases have tables with confidence intervals.',
     '- Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured, unless the spread can explain its lead.',
+    '- `RSS MiB` is the memory of the largest process. In `plant`, `storms` and `fleet`, memory is the sum over all servers.',
     '- A commit with `+` had uncommitted changes.',
   ];
   return intro.join('\n');
@@ -175,7 +176,7 @@ function goalsText(lines: readonly Line[]): string {
   const [headings = [], ...rows] = verdictRows(mainGoals.map((goal) => judge(goal, lines)));
   const marked = rows.map((row) => row.map((cell) => bold(cell, cell === 'missed')));
   const intro =
-    'A value is a figure or a ratio within one run. A ratio between two cases is that of their medians. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table says so only where the run has recorded the spread of its rounds. Most of the goals that are not measured here were missed when they were last measured. The sections below have further goals. There, a ratio is the median over paired rounds where the run has them, and a system stands for its fastest variant, such as `nats-go` for `nats`. The goals of `bus` are an exception: they compare with plain NATS and Moleculer, not with their batched or binary variants.';
+    'A value is a figure or a ratio within one run. A ratio between two cases is that of their medians. CPU time is that of all nodes. A value near its goal can pass in one run and miss in the next. The table says so only where the run has recorded the spread of its rounds. The sections below have further goals. There, a ratio is the median over paired rounds where the run has them, and a system stands for its fastest variant, such as `nats-go` for `nats`. The goals of `bus` are an exception: they compare with plain NATS and Moleculer, not with their batched or binary variants.';
   return `## Goals\n\n${intro}\n\n${markdown(headings, marked, 2)}`;
 }
 

@@ -57,7 +57,7 @@ const singleRunSpread = 1 / 3;
 const ofFleet = {
   rival: 'rabbitmq',
   weaker: ['mosquitto', 'nats'],
-  note: 'The fleet has 10,000 MQTT devices that report once a minute to three nodes, which sync each report on two disks or more before they acknowledge it. scalebus also checks a model, runs an alarm rule and keeps a history, which the peer does not.',
+  note: 'The fleet has 10,000 MQTT devices that report once a minute to three nodes, which sync each report on two disks or more before they acknowledge it. scalebus also checks a model, runs an alarm rule and keeps a history, which the peer does not. The peer has no linger, so its two sets of figures are two runs with the same settings.',
 };
 const ofReports = { ...ofFleet, bench: 'plant', ours: 'scalebus-three-nodes' };
 const ofJobs = { bench: 'jobs', ours: 'scalebus', rival: 'bullmq-synced', weaker: ['bullmq-unsynced'] };

@@ -48,8 +48,8 @@ async function compare(): Promise<void> {
   const parts: Figures[] = [];
   if (!process.argv.includes('--rules')) parts.push(await measureOnNewNode(0, {}, measureFloods));
   for (const qos of [0, 1] as const) {
+    const replication = qos === 0 ? {} : ({ copies: 2 } as const);
     for (const source of sources) {
-      const replication = qos === 0 ? {} : ({ copies: 2 } as const);
       parts.push(await measureOnNewNode(qos, replication, (place) => measureRules(place, qos, source)));
     }
   }
