@@ -76,7 +76,7 @@ export const suites: readonly Suite[] = [
   suite('gateway', [3]),
   suite('bridge', [3]),
   {
-    ...suite('history', [26], runHistoryBench),
+    ...suite('history', [14], runHistoryBench),
     note: 'The goals are for 2,000 devices. A smaller run cannot show that they are met, because its largest query is too short.',
   },
   {
@@ -90,7 +90,7 @@ export const suites: readonly Suite[] = [
     note: 'Here `ops/s` is the offered load, which is half of the highest rate of each system. A slower system can therefore have the shorter delays.',
   },
   suite('stream', [3]),
-  suite('scale', [3]),
+  suite('scale', [4]),
   suite('interest', [1]),
   suite('processes', [2], runProcessesBench),
   program('console', [1]),

@@ -73,7 +73,7 @@ function overviewText({ lines, benches }: ReportInput): string {
     markdown(['name', 'what it measures', 'cases with figures'], rows, 2),
     '[Membership](membership/README.md) and [failover times](../docs/internals/fault-tests.md#times) have pages of their own.',
     '## Profiling tools',
-    'These show where the time or the memory of one feature goes. A release publishes no figures for them, and they are not among the goals of the results. `npm run bench -- NAME` runs one.',
+    'These show where the time or the memory of one feature goes. The results have no figures or goals for them. `npm run bench -- NAME` runs one.',
     markdown(
       ['name', 'what it measures'],
       tools.map(({ name, summary }) => [`\`${name}\``, summary]),
@@ -148,6 +148,7 @@ function head(): string {
     '[The overview](README.md) lists the benchmarks that have no current figures, and [the method](METHOD.md) says how they are measured. `npm run bench -- all` measures and writes the whole page.',
     '',
     '- Compare only within a case. The speed of a shared machine can change twofold within an hour, and ratios by a third or more.',
+    '- A section may have only the cases of the README and of the goals. Its command measures all cases that its summary names.',
     '- The column `±%` is the spread of the rounds. The ratios of the headline cases have tables with confidence intervals.',
     '- Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured, unless the spread can explain its lead.',
     '- `RSS MiB` is the memory of the largest process. In `plant`, `storms` and `fleet`, memory is the sum over all servers.',

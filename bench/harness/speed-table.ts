@@ -93,7 +93,7 @@ export const comparisons: readonly Comparison[] = [
     ours: 'scalebus',
     rows: [['served s', 'Time until the fleet is back after all nodes are killed']],
   },
-  { ...ofJobs, case: jobCases.single, rows: [['ops/s', 'Durable jobs per second, started one by one']] },
+  { ...ofJobs, case: jobCases.single, rows: [['ops/s', 'Durable jobs per second, one per start call']] },
   { ...ofJobs, case: jobCases.batches, rows: [['ops/s', 'Durable jobs per second, started in batches']] },
 ];
 

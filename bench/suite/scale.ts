@@ -9,6 +9,8 @@ import { everyone, startCluster } from './cluster.js';
 
 const topicsEach = 100;
 const windowOf = 256;
+/** Up to 16 processes share the cores. After a shorter warm-up, a round would mostly measure their JIT compilers. */
+const warmSecondsMin = 4;
 
 /** The bench `scale`. */
 export const scaleBench: Bench = {
@@ -53,8 +55,8 @@ async function measure(run: Run, entry: Entry, count: number): Promise<Round> {
         window: windowOf,
         seconds,
       }));
-    const { seconds, warmSeconds } = run.options;
-    await ring(warmSeconds);
+    const { seconds, warmSeconds, smoke } = run.options;
+    await ring(smoke ? warmSeconds : Math.max(warmSeconds, warmSecondsMin));
     await crew.begin(nodes);
     const results = await ring(seconds);
     const usages = await crew.end(nodes);
