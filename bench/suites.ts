@@ -98,7 +98,10 @@ export const suites: readonly Suite[] = [
     ...program('tenants', [8]),
     note: 'The 150 rules get more messages than their [CPU quota](../docs/reference/limits.md#rules-of-a-tenant) admits, so they are throttled. `p99 ms` is the delay of the other tenant.',
   },
-  program('stalls', [12]),
+  {
+    ...program('stalls', [12]),
+    note: '`turn ms` is CPU time. Each case runs once, so a turn can differ twofold between runs. The goals are for the longest turn of each group, and for every turn that misses its goal.',
+  },
   program('devices', [4]),
   program('files', [1]),
   program('rollouts', [1]),
