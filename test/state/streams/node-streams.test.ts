@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { until } from '../../../bench/harness/clock.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import type { ClusterError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
@@ -189,8 +190,13 @@ describe('a stream on a single node', () => {
         if (done.length === 3) resolve();
       });
     });
-    const dead = await buried();
-    assert.deepEqual([dead?.value, dead?.headers['dead-letter-attempts']], [2, '2']);
+    // A dead letter can be read before the consumer has finished its event, but not the other way round.
+    await until('all events to be finished', async () => (await consumer.info()).pending === 0);
+    const letters = await readAll('jobs.dead.worker');
+    assert.deepEqual(
+      letters.map(({ value, headers }) => [value, headers['dead-letter-attempts']]),
+      [[2, '2']],
+    );
     await stopHandling();
     assert.deepEqual(
       done.map(String).toSorted((left, right) => left.localeCompare(right)),
@@ -199,16 +205,4 @@ describe('a stream on a single node', () => {
     const { position, pending, deadLettered } = await consumer.info();
     assert.deepEqual({ position, pending, deadLettered }, { position: 5, pending: 0, deadLettered: 1 });
   });
-
-  async function buried(): Promise<StreamEvent | undefined> {
-    for (;;) {
-      const known = (await streams.list()).some(({ name }) => name === 'jobs.dead.worker');
-      if (!known) {
-        await new Promise((resolve) => setImmediate(resolve));
-        continue;
-      }
-      const stream = await streams.open('jobs.dead.worker');
-      for await (const event of stream.read()) return event;
-    }
-  }
 });
