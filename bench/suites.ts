@@ -100,7 +100,7 @@ export const suites: readonly Suite[] = [
   },
   {
     ...program('stalls', [12]),
-    note: '`turn ms` is CPU time. Each case runs once, so a turn can differ twofold between runs. The goals are for the longest turn of each group, and for every turn that misses its goal.',
+    note: '`turn ms` is CPU time, including garbage collection. Each case runs once, so a turn can differ twofold between runs. The goal is 100 ms, or 300 ms for trusted input, such as that of an edge. The last table has the longest turn of each group, and all others that miss the goal.',
   },
   program('devices', [4]),
   program('files', [1]),

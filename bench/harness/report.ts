@@ -145,7 +145,7 @@ function head(): string {
     writtenMark,
     '',
     'This page has the current figures of scalebus, of the bare sockets of Node.js (`limit`) and of other systems: one run of each case, with its machine and commit.',
-    '[The overview](README.md) lists the benchmarks that have no current figures, and [the method](METHOD.md) says how they are measured. `npm run bench -- all` measures and writes the whole page.',
+    '[The overview](README.md) lists the benchmarks, and [the method](METHOD.md) says how they are measured. `npm run bench -- all` measures and writes the whole page.',
     '',
     '- Compare only within a case. The speed of a shared machine can change twofold within an hour, and ratios by a third or more.',
     '- A section may have only the cases of the README and of the goals. Its command measures all cases that its summary names.',
