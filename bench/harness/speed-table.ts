@@ -57,7 +57,7 @@ const singleRunSpread = 1 / 3;
 const ofFleet = {
   rival: 'rabbitmq',
   weaker: ['mosquitto', 'nats'],
-  note: 'The fleet has 10,000 MQTT devices that report once a minute, or 167 times a second in all, to three nodes, which sync each report on two disks or more before they acknowledge it. scalebus also checks a model, runs an alarm rule and keeps a history, which the peer does not. Each figure of the fleet is a single run, and busy cores are those of all nodes together. The peer never waits for a batch, so its two sets of figures are two runs with the same settings, and show the noise.',
+  note: 'The fleet has 10,000 MQTT devices that report once a minute, which makes 167 reports a second. Three nodes sync each report on two disks or more before they acknowledge it. scalebus also checks a model, runs an alarm rule and keeps a history, which the peer does not. Each figure of the fleet is a single run, and busy cores are those of all nodes together. The peer never waits for a batch, so its two sets of figures are two runs with the same settings, and show the noise.',
 };
 const ofReports = { ...ofFleet, bench: 'plant', ours: 'scalebus-three-nodes' };
 const ofJobs = { bench: 'jobs', ours: 'scalebus', rival: 'bullmq-synced', weaker: ['bullmq-unsynced'] };
@@ -93,7 +93,7 @@ export const comparisons: readonly Comparison[] = [
     ours: 'scalebus',
     rows: [['served s', 'Time until the fleet is back after all nodes are killed']],
   },
-  { ...ofJobs, case: jobCases.single, rows: [['ops/s', 'Durable jobs per second, one per start call']] },
+  { ...ofJobs, case: jobCases.single, rows: [['ops/s', 'Durable jobs per second, each started separately']] },
   { ...ofJobs, case: jobCases.batches, rows: [['ops/s', 'Durable jobs per second, started in batches']] },
 ];
 

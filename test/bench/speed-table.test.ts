@@ -42,7 +42,7 @@ describe('the section "Speed" of the README', () => {
       '| Reports with `lingerMax: 10ms`: busy cores | 0.5 | **0.3** | RabbitMQ |',
       '| … at this p99 of the acknowledgement | 20 ms | **2 ms** | RabbitMQ |',
       '| Time until the fleet is back after all nodes are killed | **20 s** | 50 s | RabbitMQ |',
-      '| Durable jobs per second, one per start call | 1000 | **2000** | BullMQ, Redis with fsync |',
+      '| Durable jobs per second, each started separately | 1000 | **2000** | BullMQ, Redis with fsync |',
       '| Durable jobs per second, started in batches | **6000** | 3000 | BullMQ, Redis with fsync |',
     ]);
     assert.match(glanceText(lines), /\[`storms`\]\(RESULTS\.md#storms\) \| 10000 devices: blackout/);
