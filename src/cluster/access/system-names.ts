@@ -89,12 +89,12 @@ export function isFromOtherCluster({ headers }: Pick<BusEvent, 'headers'>): bool
 }
 
 /**
- * The header of a device message that has waited at an edge. It has the time at which the edge received the message,
+ * The header of a device message that an edge has delivered late. It has the time at which the edge received it,
  * in milliseconds since 1970 by the clock of this cluster. Only nodes can set it.
  */
 export const receivedHeader = 'scalebus-received';
 
-/** Returns the time in `receivedHeader`, or `undefined` for an event that has not waited at an edge. */
+/** Returns the time in `receivedHeader`, or `undefined` for an event that was not delayed. */
 export function findReceivedMs({ headers }: Pick<BusEvent, 'headers'>): number | undefined {
   const text = headers[receivedHeader];
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;

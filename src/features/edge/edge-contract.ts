@@ -13,6 +13,7 @@ import type { EdgeOffer, OfferedStream, SentPart, CollectedStream } from './hub-
 import type { CallMessage } from './call-message.js';
 import type { LiveMessage, LivePatterns } from './live-link.js';
 import type { StatusMessage } from './directory/edge-status.js';
+import type { ClockReading, ClockRequest } from './outbox/hub-clock.js';
 import type { OutboxResponse } from './outbox/outbox-messages.js';
 import type { FeedingStream } from './source-path.js';
 
@@ -23,15 +24,18 @@ import type { FeedingStream } from './source-path.js';
 export interface LiveStart {
   readonly kind: 'start';
   readonly patterns: LivePatterns;
-  /** Set by hubs after 0.3.0, which acknowledge the events from the edge's outbox, and read its status. */
-  readonly sendsReceipts?: true;
+  /**
+   * The monotonic clock of the hub's node. It is set by hubs after 0.3.0, which acknowledge the events from the edge's
+   * outbox, and read its status.
+   */
+  readonly hubMs?: number;
 }
 
 /** What an edge sends on the channel `live`. */
-export type FromEdge = LiveMessage | StatusMessage;
+export type FromEdge = LiveMessage | StatusMessage | ClockRequest;
 
 /** What a hub sends on the channel `live`. */
-export type FromHub = LiveMessage | LiveStart | OutboxResponse;
+export type FromHub = LiveMessage | LiveStart | OutboxResponse | ClockReading;
 
 /** A message from an edge on the channel that transfers one log. The first message is `open`. */
 export type ChannelMessage =

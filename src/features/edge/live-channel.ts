@@ -9,12 +9,14 @@ import { type Outbox, receiveMessages, iterateOutbox } from './carry-messages.js
 import { LiveLink, type LiveLinkParts } from './live-link.js';
 import type { EdgeMethods, FromEdge, FromHub, LiveStart } from './edge-contract.js';
 import type { CancelTimer } from '../../base/clock.js';
+import { every } from '../../base/time/every.js';
 import type { EdgeDirectory } from './directory/edge-directory.js';
 import { readStatus, sendStatus, type StatusParts } from './directory/edge-status.js';
+import { clockRequestMs, HubClock } from './outbox/hub-clock.js';
 import { OutboxReceiver } from './outbox/outbox-receiver.js';
 import { type OutboxParts, OutboxSender } from './outbox/outbox-sender.js';
 import type { FeatureHost } from '../../host/feature.js';
-import { ClusterError } from '../../base/errors.js';
+import { ClusterError, readField } from '../../base/errors.js';
 import { PushQueue } from '../../base/collections/push-queue.js';
 
 /**
@@ -42,14 +44,22 @@ export async function runLive(
   let link: LiveLink | undefined;
   let outbox: OutboxSender | undefined;
   let stopStatus: CancelTimer | undefined;
-  const start = ({ patterns, sendsReceipts }: LiveStart): void => {
+  let hubClock: HubClock | undefined;
+  let stopClockRequests: CancelTimer | undefined;
+  const { clock } = edgeParts;
+  const sentMs = clock.now();
+  const start = ({ patterns, hubMs }: LiveStart): void => {
     const isInOutbox = (topic: string): boolean => outbox?.carries(topic) === true;
     const started = new LiveLink({ ...parts, patterns, send: (one) => queue.push(one), hasCapacity, isInOutbox });
     link = started;
-    if (sendsReceipts === true) stopStatus = sendStatus(edgeParts, (status) => queue.push(status));
+    if (hubMs !== undefined) {
+      stopStatus = sendStatus(edgeParts, (status) => queue.push(status));
+      hubClock = new HubClock({ sentMs, hubMs });
+      stopClockRequests = every(clock, clockRequestMs, () => queue.push({ kind: 'clock', sentMs: clock.now() }));
+    }
     outbox = new OutboxSender(edgeParts, {
       publish: patterns.sent,
-      sendsReceipts: sendsReceipts === true,
+      hubClock,
       send: (event, entry) => started.sendFromOutbox(event, entry),
       // The outbox leaves half of the queue to the events that cannot wait.
       hasCapacity: () => queue.size < queuedMax / 2,
@@ -59,10 +69,12 @@ export async function runLive(
     await receiveMessages(client.live(queue, { signal }), (message) => {
       if (message.kind === 'start') start(message);
       else if (message.kind === 'receipt' || message.kind === 'retry') outbox?.receive(message);
+      else if (message.kind === 'clock') hubClock?.add(message, clock.now());
       else link?.receive(message);
     });
   } finally {
     stopStatus?.();
+    stopClockRequests?.();
     outbox?.stop();
     link?.stop();
     queue.end();
@@ -76,6 +88,7 @@ export function serveLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, h
 
 function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, { host, directory }: HubParts): Outbox<FromHub> {
   const { access } = host.options;
+  const { clock } = host.environment;
   // The topic patterns on which the edge may publish, subscribe, respond to requests and send requests.
   const { publish, subscribe, answer: respond, request } = access.rightsOf(parts.edge);
   const queue = new PushQueue<FromHub>();
@@ -91,7 +104,7 @@ function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, { host, d
   // them on `accepted` and `answered`. The message has the edge's view, and the `LiveLink` below gets the hub's, which
   // is the mirror image.
   const patterns = { sent: publish, asked: request, accepted: subscribe, answered: respond };
-  queue.push({ kind: 'start', patterns, sendsReceipts: true });
+  queue.push({ kind: 'start', patterns, hubMs: clock.now() });
   const principal = access.principalOf(parts.edge);
   const link: LiveLink = new LiveLink({
     ...parts,
@@ -106,8 +119,15 @@ function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, { host, d
     hasCapacity: () => queue.size < queuedMax,
   });
   const connection = directory.connect(parts.edge);
-  const receive = (message: FromEdge): void =>
-    message.kind === 'status' ? connection.setStatus(readStatus(message)) : link.receive(message);
+  const readClock = (message: unknown): void => {
+    if (queue.size >= queuedMax) return;
+    queue.push({ kind: 'clock', sentMs: Number(readField(message, 'sentMs')), hubMs: clock.now() });
+  };
+  const receive = (message: FromEdge): void => {
+    if (message.kind === 'status') connection.setStatus(readStatus(message));
+    else if (message.kind === 'clock') readClock(message);
+    else link.receive(message);
+  };
   // The link ends when the edge's messages end.
   void receiveMessages(messages, receive).then(
     () => queue.end(),

@@ -19,8 +19,10 @@ export interface OutboxEntry {
    */
   readonly sequence: number;
   readonly timeMs: number;
-  /** How long ago the edge received the event. Unlike a time, an age does not need the clocks of both sides to agree. */
+  /** How long the event has waited at the edge. */
   readonly ageMs: number;
+  /** When the event was sent, on the monotonic clock of the hub's node as the edge estimates it (`HubClock`). */
+  readonly hubMs: number;
   /** The value of `outdatedHeader`, if the event gets it. An edge cannot set that header itself. */
   readonly outdated?: string | undefined;
 }

@@ -113,8 +113,10 @@ export class OutboxReceiver {
   }
 
   #publish(entry: OutboxEntry, event: AdmittedEvent): Promise<string | undefined> | undefined {
-    const { sequence, timeMs, ageMs } = entry;
+    const { sequence, timeMs } = entry;
     const { clusterParts, environment } = this.#host;
+    const transitMs = Math.max(0, environment.clock.now() - entry.hubMs);
+    const ageMs = entry.ageMs + transitMs;
     const { topic, value } = event;
     // A rule of 0.3.0 would copy the mark to later outputs, for which other nodes would then skip commands that are due.
     const mayMark =
@@ -180,7 +182,7 @@ export class OutboxReceiver {
   }
 }
 
-/** Adds the headers of an event that has waited at its edge. */
+/** Adds the headers of an event that has waited at its edge or in transit. */
 function withDelay(options: PackedPublishOptions, receivedMs: number, outdated?: string): PackedPublishOptions {
   const headers: Record<string, string> = { ...options.headers, [receivedHeader]: String(Math.round(receivedMs)) };
   if (outdated !== undefined) headers[outdatedHeader] = outdated;
@@ -207,5 +209,6 @@ function readEntry(input: unknown): OutboxEntry {
     sequence: numberOf('sequence'),
     timeMs: numberOf('timeMs'),
     ageMs: numberOf('ageMs'),
+    hubMs: numberOf('hubMs'),
   };
 }

@@ -17,6 +17,7 @@ import type { StreamEvent, StreamGap, StreamSettings } from '../../../state/stre
 import type { NodeStreams } from '../../../state/streams/api/engine.js';
 import type { ByteThrottle } from '../byte-throttle.js';
 import type { BacklogIndex } from './backlog-index.js';
+import type { HubClock } from './hub-clock.js';
 import { type OutboxEntry, type OutboxResponse, outboxWindow } from './outbox-messages.js';
 import { toOutboxTopics } from './outbox-topics.js';
 
@@ -42,8 +43,8 @@ export interface OutboxParts {
 export interface OutboxLink {
   /** The topic patterns that the edge's account may publish at the hub. */
   readonly publish: readonly string[];
-  /** False for a hub of 0.3.0 or earlier. An event then counts as delivered when it is sent. */
-  readonly sendsReceipts: boolean;
+  /** Missing for a hub of 0.3.0 or earlier, which sends no receipts. An event then counts as delivered when it is sent. */
+  readonly hubClock: HubClock | undefined;
   /** Returns false if the event must not be sent, because it has come from the hub. */
   readonly send: (event: StreamEvent, entry: OutboxEntry | undefined) => boolean;
   readonly hasCapacity: () => boolean;
@@ -94,7 +95,7 @@ export class OutboxSender {
     this.#link = link;
     this.#log = new LimitedLog(parts.logger, parts.clock);
     const exists = parts.streams.definitionOf(outboxStream) !== undefined;
-    this.#topics = exists || link.sendsReceipts ? toOutboxTopics(link.publish) : [];
+    this.#topics = exists || link.hubClock !== undefined ? toOutboxTopics(link.publish) : [];
     if (!exists && this.#topics.length === 0) return;
     this.#cancelTicks = every(parts.clock, periodMs, () => void this.#tick());
     void this.#run();
@@ -210,14 +211,15 @@ export class OutboxSender {
   }
 
   #sendEvent(event: StreamEvent, bytes: number): void {
-    const { node, progress, backlog } = this.#parts;
+    const { node, progress, backlog, clock } = this.#parts;
+    const { hubClock } = this.#link;
     const { sequence, timeMs } = event;
     const ageMs = this.#ageOf(event);
     // An edge that is a hub itself passes on what its own edges have found.
     const outdated = event.headers[outdatedHeader] ?? backlog.findOutdated(event, ageMs);
     backlog.onSent(event);
     // A hub closes the link over a message that is too large for it. Repeating that would block the outbox forever.
-    const needsReceipt = this.#link.sendsReceipts && bytes <= outboxWindow.bytesMax;
+    const needsReceipt = hubClock !== undefined && bytes <= outboxWindow.bytesMax;
     const entry = needsReceipt
       ? {
           node,
@@ -226,6 +228,7 @@ export class OutboxSender {
           sequence,
           timeMs,
           ageMs,
+          hubMs: hubClock.toHubMs(clock.now()),
           ...(outdated && { outdated }),
         }
       : undefined;

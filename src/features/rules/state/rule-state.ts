@@ -8,7 +8,7 @@
  *   each key's newest report, in the order of its device's reports.
  * - Many events change nothing. A *change query* is a read-only check for that, which saves their write.
  * - While the rule is stuck, acknowledged reports wait in a stream, its *backlog*. They keep their original times.
- * - Reports that have waited at an edge count at the time when the edge received them. The commands of their key
+ * - Delayed reports from an edge count at the time when the edge received them. The commands of their key
  *   wait until it has caught up (`BacklogOutputs`).
  * - A rule that has just started gets a *backfill* (`PresentState`) with the conditions that already hold.
  */
@@ -304,7 +304,7 @@ export class RuleState {
     return !isSkipped;
   }
 
-  /** Returns the time at which an event counts. If it has waited at an edge, the timers of its key wait for the rest. */
+  /** Returns the time at which an event counts. If an edge delivers it late, the timers of its key wait for the rest. */
   #noteEventTime({ key, event, takenMs }: ForwardedEvent): number {
     const receivedMs = findReceivedMs(event);
     if (receivedMs === undefined || receivedMs >= takenMs) return takenMs;
@@ -463,7 +463,7 @@ export class RuleState {
     const { store } = this;
     const { scheduler } = this.#deps;
     const slot = this.mayQuery && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
-    // A query evaluates an event at the present time, which is wrong for one that has waited at an edge.
+    // A query evaluates an event at the present time, which is wrong for one that an edge delivers late.
     if (slot === undefined || findReceivedMs(event) !== undefined) return null;
     if (isOutdated(event) || this.outbox.backlog.isWaiting(key)) return null;
     const state = store.find(slot, key) ?? new KeyState(key);

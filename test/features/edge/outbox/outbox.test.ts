@@ -82,6 +82,25 @@ for (const [mode, node] of [
       ]);
     });
 
+    for (const isFirst of [true, false]) {
+      const when = isFirst ? 'before the first report' : 'after earlier reports';
+      it(`keep their true times through a cut ${when} that the connection survives`, async () => {
+        await site.apply('hub', leakRule('raise: value.properties.wet, for: 5s'));
+        const changes = collectChanges(site.hub);
+        if (!isFirst) await site.report('leak/k1', { wet: false }, 40_000);
+        site.cluster.network.faults.isolate('edge');
+        const startMs = site.nowMs;
+        await site.report('leak/k1', { wet: true }, 8000);
+        await site.report('leak/k1', { wet: false }, 4000);
+        await site.mend();
+        await site.report('leak/k1', { wet: true }, 10_000);
+        assert.deepEqual(
+          changes.map(({ change, atMs }) => `${change} ${Math.round((atMs - startMs) / 1000)}`),
+          ['raised 5', 'cleared 8', 'raised 47'],
+        );
+      });
+    }
+
     it('arrive in order through cuts, a stop of the hub and a crash of the edge', async () => {
       await site.apply('hub', stream);
       let count = 0;
@@ -140,6 +159,26 @@ describe('the outbox of an edge @slow', () => {
     assert.ok(numbers.length > 10 && numbers.length < 22, `${numbers.length} reports have arrived`);
     await site.cluster.pass(20_000);
     assert.deepEqual(numbers, upTo(40));
+  });
+
+  it('measures the time in transit although the line was slow when the edge connected', async () => {
+    const site = new EdgeSite();
+    const { faults } = site.cluster.network;
+    faults.setEdge('edge', 'hub', { delayMinMs: 1000, delayMaxMs: 1000 });
+    await site.start();
+    await site.cluster.pass(20_000);
+    faults.clearEdges();
+    await site.apply('hub', leakRule());
+    const changes = collectChanges(site.hub);
+    await site.cluster.pass(70_000);
+    faults.isolate('edge');
+    const startMs = site.nowMs;
+    await site.report('leak/k1', { wet: true }, 10_000);
+    await site.mend();
+    assert.deepEqual(
+      changes.map(({ atMs }) => Math.abs(atMs - startMs) < 100),
+      [true],
+    );
   });
 
   it('leaves reports to the live link until its stream exists', async () => {
