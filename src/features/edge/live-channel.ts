@@ -119,13 +119,14 @@ function openLive(messages: AsyncIterable<FromEdge>, parts: LiveParts, { host, d
     hasCapacity: () => queue.size < queuedMax,
   });
   const connection = directory.connect(parts.edge);
-  const readClock = (message: unknown): void => {
+  const sendClockReading = (message: unknown): void => {
+    // The edge keeps its estimate until a later request gets a response.
     if (queue.size >= queuedMax) return;
     queue.push({ kind: 'clock', sentMs: Number(readField(message, 'sentMs')), hubMs: clock.now() });
   };
   const receive = (message: FromEdge): void => {
     if (message.kind === 'status') connection.setStatus(readStatus(message));
-    else if (message.kind === 'clock') readClock(message);
+    else if (message.kind === 'clock') sendClockReading(message);
     else link.receive(message);
   };
   // The link ends when the edge's messages end.

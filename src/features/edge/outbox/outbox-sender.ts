@@ -43,7 +43,10 @@ export interface OutboxParts {
 export interface OutboxLink {
   /** The topic patterns that the edge's account may publish at the hub. */
   readonly publish: readonly string[];
-  /** Missing for a hub of 0.3.0 or earlier, which sends no receipts. An event then counts as delivered when it is sent. */
+  /**
+   * Missing for a hub of 0.3.0 or earlier, which sends neither its time nor receipts. An event then counts as
+   * delivered when it is sent.
+   */
   readonly hubClock: HubClock | undefined;
   /** Returns false if the event must not be sent, because it has come from the hub. */
   readonly send: (event: StreamEvent, entry: OutboxEntry | undefined) => boolean;

@@ -204,7 +204,7 @@ function createCurrentTest(outputs: readonly KeyOutput[]): (output: KeyOutput) =
   return (one) => fieldOf(one, 'change') === 'cleared' && !raised.has(fieldOf(one, 'id'));
 }
 
-/** True if the cause of an output is no delayed event of an edge. An output whose event was not stored has no topic. */
+/** True if the event that caused an output arrived on time. An output whose event was not stored has no topic. */
 function isLive(output: KeyOutput): boolean {
   return output.topic !== '' && !isOutdated(output) && findReceivedMs(output) === undefined;
 }
