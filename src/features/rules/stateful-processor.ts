@@ -149,7 +149,8 @@ export class StatefulProcessor {
     const uptime = alarm !== undefined && isOfDevices ? host.openUptime?.() : undefined;
     // Cluster downtime must not count toward `for` or `silent`, so the uptime has to survive a restart.
     if ((alarm?.forMs ?? alarm?.silentMs) !== undefined) uptime?.persist();
-    const sources = { eachPresent: host.eachPresent, readReports: host.readReports, uptime, attributes: attributes() };
+    const { eachPresent, listEdgesCatchingUp, readReports } = host;
+    const sources = { eachPresent, listEdgesCatchingUp, readReports, uptime, attributes: attributes() };
     this.#backfill = new PresentState(
       { ...sources, keyed: this.keyed, rule, monitor, clock, logger, latest: joins?.latest },
       this.#latestFetched,

@@ -50,5 +50,8 @@ export const edgesService = {
 /** Lists the edges by name. */
 export const listEdgesWire = defineWire(edgesService, 'list', call<object, readonly EdgeInfo[]>(idempotent));
 
+/** Lists the names of the edges whose outbox had a backlog of old messages at the last contact. */
+export const catchingUpWire = defineWire(edgesService, 'catchingUp', call<void, readonly string[]>(idempotent));
+
 /** Lists the states that one node has stored, including those of removed edges. */
 export const edgeStatesWire = defineWire(edgesService, 'records', call<void, readonly EdgeStateEvent[]>(idempotent));

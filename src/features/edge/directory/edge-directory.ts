@@ -11,6 +11,7 @@ import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
 import { durablePublisherOf } from '../../../state/sinks/api/durable-publisher-of.js';
 import { countEdgeDevices } from '../../devices/api/edge-states.js';
 import {
+  catchingUpWire,
   type EdgeInfo,
   type EdgeStateEvent,
   edgesService,
@@ -23,7 +24,7 @@ import { defaultAwayMaxMs } from '../options.js';
 import type { EdgeStatus } from './edge-status.js';
 
 /** The stored state of an edge. Of two records, the one with the higher `version` wins. */
-type EdgeRecord = Omit<EdgeInfo, 'state'> & Pick<EdgeStateEvent, 'state'> & { readonly version: number };
+type EdgeRecord = Omit<EdgeInfo, 'state'> & EdgeStatus & Pick<EdgeStateEvent, 'state'> & { readonly version: number };
 
 /** The live link of an edge on this node. */
 export interface EdgeConnection {
@@ -45,6 +46,7 @@ const edgesContract = defineService(edgesService.name, {
   version: edgesService.version,
   methods: {
     list: listEdgesWire.method,
+    catchingUp: catchingUpWire.method,
     /** Returns the records of the edges that are connected to the node, with their present figures. */
     connected: call<void, readonly EdgeRecord[]>({ idempotent: true }),
     digest: call<void, number>({ idempotent: true }),
@@ -74,7 +76,7 @@ export function hasStoredEdges({ storage }: FeatureHost): boolean {
  * edge's `awayMax`, and `removed`. It also reports the lost edges, so that each is reported once. Whoever changes a state
  * publishes it on the bus.
  *
- * Records are written only when a state or setting changes. The figures of a connected edge are fetched from its node.
+ * Records are written only when a state, a setting or `isCatchingUp` changes. The figures of a connected edge are fetched from its node.
  * After a partition, a record can deny a link that exists. That link's node then corrects it in the next round.
  */
 export class EdgeDirectory {
@@ -116,6 +118,10 @@ export class EdgeDirectory {
       edgesContract,
       {
         list: () => this.#list(),
+        catchingUp: () =>
+          [...this.#records.values()].flatMap(({ edge, state, isCatchingUp }) =>
+            isCatchingUp === true && state !== 'removed' ? [edge] : [],
+          ),
         connected: () => [...this.#links.values()].flatMap((link) => this.#findWithFigures(link) ?? []),
         digest: () => this.#digest(),
         merge: (records) => this.#map.mergeEntries(records),
@@ -152,7 +158,9 @@ export class EdgeDirectory {
         const before = this.#records.get(edge);
         link.status = status;
         const record = findOwn();
-        const hasChanged = before?.release !== status.release || before?.awayMaxMs !== status.awayMaxMs;
+        const hasChanged = (['release', 'awayMaxMs', 'isCatchingUp'] as const).some(
+          (name) => before?.[name] !== status[name],
+        );
         if (record !== undefined && hasChanged) this.#write(record);
       },
       close: () => {
@@ -275,7 +283,9 @@ export class EdgeDirectory {
       }
     }
     return [...records.values()]
-      .flatMap(({ version: _version, state, ...info }) => (state === 'removed' ? [] : Object.assign(info, { state })))
+      .flatMap(({ version: _version, isCatchingUp: _isCatchingUp, state, ...info }) =>
+        state === 'removed' ? [] : Object.assign(info, { state }),
+      )
       .toSorted((left, right) => (left.edge < right.edge ? -1 : 1));
   }
 

@@ -10,8 +10,14 @@ import type { StreamInfo, Streams } from '../../../state/streams/api.js';
 import type { EdgeInfo } from '../api/edge-info.js';
 import { defaultAwayMaxMs } from '../options.js';
 
-/** The part of an `EdgeInfo` that only the edge knows. */
-export type EdgeStatus = Pick<EdgeInfo, 'release' | 'awayMaxMs' | 'backlog'>;
+/** What only the edge knows about itself. */
+export interface EdgeStatus extends Pick<EdgeInfo, 'release' | 'awayMaxMs' | 'backlog'> {
+  /**
+   * True if the outbox still has a message from before the previous check, or from before this link. A busy edge always
+   * has some `backlog`, so that number cannot tell.
+   */
+  readonly isCatchingUp?: boolean;
+}
 
 /** Only a hub after 0.3.0 gets this message. */
 export type StatusMessage = EdgeStatus & { readonly kind: 'status' };
@@ -29,11 +35,19 @@ const statusPeriodMs = 10_000;
 export function sendStatus(parts: StatusParts, send: (message: StatusMessage) => void): CancelTimer {
   const { awayMaxMs, streams, clock, logger } = parts;
   const status = { kind: 'status', release: packageVersion, awayMaxMs } as const;
-  let sentBacklog: number | undefined;
+  let sent: StatusMessage | undefined;
+  /** The next sequence of the outbox at the previous check. */
+  let previousNext = Infinity;
   const sendIfChanged = async (): Promise<void> => {
-    const backlog = (await streams.list()).reduce((sum, info) => sum + countWaiting(info), 0);
-    if (backlog !== sentBacklog) send({ ...status, backlog });
-    sentBacklog = backlog;
+    const infos = await streams.list();
+    const backlog = infos.reduce((sum, info) => sum + countWaiting(info), 0);
+    const outbox = infos.find(({ name }) => name === outboxStream);
+    const [next = 0, waiting] = [outbox?.next, outbox === undefined ? 0 : countWaiting(outbox)];
+    const isCatchingUp = waiting > 0 && next - waiting < previousNext;
+    previousNext = outbox?.next ?? Infinity;
+    if (backlog === sent?.backlog && isCatchingUp === sent.isCatchingUp) return;
+    sent = { ...status, backlog, isCatchingUp };
+    send(sent);
   };
   const check = (): void =>
     void sendIfChanged().catch((error: unknown) => logger.debug('the status of this edge is sent later', { error }));
@@ -57,5 +71,6 @@ export function readStatus(message: unknown): EdgeStatus {
     release: typeof release === 'string' ? release.slice(0, 64) : undefined,
     awayMaxMs: countOf('awayMaxMs') ?? defaultAwayMaxMs,
     backlog: countOf('backlog'),
+    isCatchingUp: readField(message, 'isCatchingUp') === true,
   });
 }

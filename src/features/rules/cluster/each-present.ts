@@ -36,9 +36,9 @@ import {
 } from '../../devices/api/machine/report-order.js';
 import { productsOf } from '../../devices/api/node-products.js';
 import type { DeviceInfo } from '../../devices/api.js';
-import { edgesService, edgeStateTopic, listEdgesWire, toStateEvent } from '../../edge/api/edge-info.js';
+import { catchingUpWire, edgesService, edgeStateTopic, listEdgesWire, toStateEvent } from '../../edge/api/edge-info.js';
 import { toAttributesSnapshot } from '../attributes/known-device.js';
-import type { PresentConnection, PresentEvent, PresentTopic } from '../state/rule-host.js';
+import type { PresentConnection, PresentEvent, PresentTopic, PresentValue } from '../state/rule-host.js';
 
 /**
  * Maximum number of selectors in a directory query, which compares each device with each selector. With more, all
@@ -92,6 +92,11 @@ async function readEdgeStates({ rpc }: HostNode): Promise<readonly PresentTopic[
     sinceMs: whole.sinceMs,
     read: async () => ({ whole, parts: [{ value: whole, headers: {} }] }),
   }));
+}
+
+/** Implements `RuleHost.listEdgesCatchingUp`. */
+export async function listEdgesCatchingUp({ rpc }: HostNode): Promise<readonly string[]> {
+  return nodesOf(rpc, edgesService).length > 0 ? callWire(rpc, catchingUpWire, undefined, {}) : [];
 }
 
 /** Returns the latest values of a device as reports. Implements `RuleHost.readReports`. */
@@ -180,7 +185,12 @@ function toTopics(
   // Skip a device whose id has a slash: it belongs to an edge (a remote node) with a prefix, whose reports arrive on
   // other topics.
   if (findTenant(info.device) === tenant && !id.includes('/')) {
-    const read = async () => toReports(info.device, await readLatest(node, info.device));
+    const read = async (): Promise<PresentValue> => {
+      const values = await readLatest(node, info.device);
+      // Behind an edge, a value has an order only if it has come in a report.
+      const isFetched = (values.orders?.length ?? 0) < Object.keys(values.timesMs).length;
+      return { ...toReports(info.device, values), fetchedFrom: isFetched ? edge : undefined };
+    };
     const connection = findConnection(node, info);
     topics.push({ topic: reportTopic({ product, id }), mayReconnect: isAwaited, connection, read });
   }
@@ -204,10 +214,7 @@ function findConnection(host: HostNode, info: DeviceInfo): PresentConnection | u
  * with the same time and order came from one report. A value without a stored order gets one with an unknown connection
  * (0), so that it is ordered by its time.
  */
-function toReports(
-  name: string,
-  { properties, timesMs, orders, replaced = [] }: OrderedValues,
-): Awaited<ReturnType<PresentTopic['read']>> {
+function toReports(name: string, { properties, timesMs, orders, replaced = [] }: OrderedValues): PresentValue {
   const { product, id } = nameToRef(name);
   const orderByProperty = new Map(orders);
   const latestValues = Object.entries(timesMs).map(

@@ -14,7 +14,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
 import { actionServicesOf } from './action-services.js';
 import { createDeviceFeed } from '../totals/device-feed.js';
-import { listCurrentTopics, readReports } from './each-present.js';
+import { listCurrentTopics, listEdgesCatchingUp, readReports } from './each-present.js';
 import { createLocalHost } from './local-host.js';
 import { nodeAttributesOf } from './node-attributes.js';
 import type { TenantQuota } from '../quota/tenant-quota.js';
@@ -57,6 +57,7 @@ interface NodeRunners {
       | 'openAttributes'
       | 'openUptime'
       | 'eachPresent'
+      | 'listEdgesCatchingUp'
       | 'readReports'
       | 'devices'
       | 'history'
@@ -112,6 +113,7 @@ export async function startRunner(
       openAttributes: (quota: TenantQuota | undefined) => nodeAttributesOf(node).open(tenant, quota),
       // Lists the topics that already have a value, on which a new rule evaluates its alarm.
       eachPresent: (patterns: readonly string[]) => listCurrentTopics(node, tenant, patterns),
+      listEdgesCatchingUp: () => listEdgesCatchingUp(node),
       readReports: (device: string) => outsideCalls(() => readReports(node, device)),
       devices: createDeviceFeed(node, tenant),
       openUptime: () => uptimeOf(node),

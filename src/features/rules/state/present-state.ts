@@ -37,6 +37,7 @@ export interface PresentStateDeps {
   readonly monitor: RuleMonitor;
   /** Yields the topics that match some patterns, and whose current value the cluster may know. */
   readonly eachPresent: NonNullable<RuleHost['eachPresent']>;
+  readonly listEdgesCatchingUp: RuleHost['listEdgesCatchingUp'];
   readonly readReports: RuleHost['readReports'];
   readonly rule: CompiledRule;
   readonly keyed: KeyedRule;
@@ -45,6 +46,8 @@ export interface PresentStateDeps {
   readonly attributes: RuleAttributes | undefined;
   readonly uptime: Uptime | undefined;
 }
+
+type Topics = Iterable<PresentTopic> | AsyncIterable<PresentTopic>;
 
 /** Maximum time that events wait for the values of their joins. */
 const holdMs = 2000;
@@ -58,6 +61,8 @@ const firstRoundMs = 1000;
  * restarted node have reconnected.
  */
 const lastRoundMs = 30_000;
+/** Interval between checks for edges that have caught up, after the last round. */
+const edgeCheckMs = 10_000;
 const retryPolicy = { budget: 'present state', pause: { backoffMs: 1000, backoffMaxMs: lastRoundMs } };
 /** Number of failed rounds that are only logged at debug level, because a starting cluster needs a few attempts. */
 const quietFailuresMax = 3;
@@ -73,6 +78,10 @@ const quietFailuresMax = 3;
  * and a last one after `lastRoundMs`. Only the last round evaluates devices that lost their node and may still
  * reconnect. No round runs while the rule is paused, has a backlog, or loads the values of its joins. A key that
  * already has newer state is skipped, and so is one whose device has just reported (`EvaluatedReports`).
+ *
+ * After an outage, a hub fetches the latest values of an edge before it has the reports that led to them. Evaluating
+ * such a value would move its key to the present, and those reports would lose their times. Its device is therefore
+ * postponed until the edge has caught up, which can be long after the last round.
  */
 export class PresentState {
   readonly #deps: PresentStateDeps;
@@ -88,6 +97,8 @@ export class PresentState {
    * one.
    */
   #backfilledSlots: ReadonlySet<symbol> | undefined;
+  /** The topics that the latest round has postponed, by edge. */
+  readonly #postponed = new Map<string, PresentTopic[]>();
   #lastRoundAt = Infinity;
   #failureCount = 0;
   #lastError: unknown;
@@ -159,9 +170,9 @@ export class PresentState {
     if (!this.#isStopped) this.#deps.keyed.state.evaluatedReports.stop();
   }
 
-  #schedule(waitMs: number): void {
+  #schedule(waitMs: number, run = (): Promise<void> => this.#run()): void {
     const { clock } = this.#deps;
-    if (!this.#isStopped) this.#cancel = clock.setTimer(after(clock.now(), waitMs), () => void this.#run());
+    if (!this.#isStopped) this.#cancel = clock.setTimer(after(clock.now(), waitMs), () => void run());
   }
 
   /**
@@ -176,24 +187,45 @@ export class PresentState {
       this.#alarmPatternTexts.length > 0 && this.#backfilledSlots?.has(slot) !== true;
     const isDue =
       isLast || this.#failureCount > 0 || this.#backfilledSlots === undefined || [...owned.keys()].some(isNew);
-    const { isPaused, hasBacklog, joinsLoaded } = keyed.state;
-    if (isPaused || hasBacklog || joinsLoaded !== undefined || !isDue) return this.#schedule(firstRoundMs);
+    if (this.#mustWait() || !isDue) return this.#schedule(firstRoundMs);
     if (isLast) this.#stopDeferringEvents();
     const isDone = await this.#attempt(async () => {
       await this.#fillJoins();
-      await this.#fillAlarms(isLast);
+      this.#postponed.clear();
+      await this.#fillAlarms(this.#listTopics(this.#alarmPatternTexts), { isLast });
+      await this.#fillPostponed();
       const wereAllSlotsServed = [...keyed.listOwned()].every(([slot, serves]) => serves && owned.get(slot) === true);
       if (!wereAllSlotsServed && this.#alarmPatternTexts.length > 0) {
         throw new ClusterError('unavailable', 'some keys had no owner');
       }
     });
     if (!isDone) return this.#schedule(retryPauseMs(clock, retryPolicy, this.#lastError, this.#failureCount));
-    [this.#backfilledSlots, this.#failureCount] = [new Set(owned.keys()), 0];
+    this.#backfilledSlots = new Set(owned.keys());
+    this.#forgetFailures();
+    // The rule may have been paused during the round.
+    if (!isLast || keyed.state.isPaused) return this.#schedule(firstRoundMs);
+    this.#stopTrackingReports();
+    this.#awaitEdges();
+  }
+
+  #mustWait(): boolean {
+    const { isPaused, hasBacklog, joinsLoaded } = this.#deps.keyed.state;
+    return isPaused || hasBacklog || joinsLoaded !== undefined;
+  }
+
+  /** Backfills the topics that the last round has left, as their edges catch up. */
+  #awaitEdges(): void {
+    if (this.#postponed.size === 0) return;
+    this.#schedule(edgeCheckMs, async () => {
+      if (!this.#mustWait() && (await this.#attempt(() => this.#fillPostponed()))) this.#forgetFailures();
+      this.#awaitEdges();
+    });
+  }
+
+  #forgetFailures(): void {
+    this.#failureCount = 0;
     this.#clearError?.();
     this.#clearError = undefined;
-    // The rule may have been paused during the round.
-    if (isLast && !keyed.state.isPaused) this.#stopTrackingReports();
-    else this.#schedule(firstRoundMs);
   }
 
   #isLastRound(): boolean {
@@ -234,10 +266,14 @@ export class PresentState {
     );
   }
 
-  async *#eachPresentTopic(patterns: readonly string[]): AsyncGenerator<PresentTopic> {
-    const { eachPresent, clock, rule } = this.#deps;
-    if (patterns.length === 0) return;
-    for await (const present of eachPresent(patterns)) {
+  #listTopics(patterns: readonly string[]): Topics {
+    return patterns.length === 0 ? [] : this.#deps.eachPresent(patterns);
+  }
+
+  /** Yields the topics as fast as the event loop and the rule's quota allow, until the rule stops. */
+  async *#pace(topics: Topics): AsyncGenerator<PresentTopic> {
+    const { clock, rule } = this.#deps;
+    for await (const present of topics) {
       await this.#pause();
       while (!this.#isStopped && rule.budget?.isLowFor('work') === true) await sleep(clock, quotaRetryMs);
       if (this.#isStopped) return;
@@ -247,7 +283,7 @@ export class PresentState {
 
   async #fillJoins(): Promise<void> {
     const { keyed, latest, monitor } = this.#deps;
-    for await (const present of this.#eachPresentTopic(this.#joinPatternTexts)) {
+    for await (const present of this.#pace(this.#listTopics(this.#joinPatternTexts))) {
       const { topic } = present;
       if (latest?.get(topic) !== undefined) continue;
       const { whole } = await present.read();
@@ -259,7 +295,28 @@ export class PresentState {
     }
   }
 
-  async #fillAlarms(isLast: boolean): Promise<void> {
+  #postpone(edge: string, present: PresentTopic): void {
+    const topics = this.#postponed.get(edge) ?? [];
+    topics.push(present);
+    this.#postponed.set(edge, topics);
+  }
+
+  /** Backfills the postponed topics of the edges that have caught up. */
+  async #fillPostponed(): Promise<void> {
+    if (this.#postponed.size === 0) return;
+    const catchingUp = new Set(await this.#deps.listEdgesCatchingUp?.());
+    for (const [edge, topics] of this.#postponed) {
+      if (catchingUp.has(edge)) continue;
+      await this.#fillAlarms(topics, { isLast: true, caughtUpEdge: edge });
+      if (!this.#deps.keyed.state.isPaused) this.#postponed.delete(edge);
+    }
+  }
+
+  /** Evaluates the topics that need it, and postpones those with values that were fetched from an edge. */
+  async #fillAlarms(
+    topics: Topics,
+    { isLast, caughtUpEdge }: { isLast: boolean; caughtUpEdge?: string },
+  ): Promise<void> {
     const { state } = this.#deps.keyed;
     if (this.#alarmPatternTexts.length === 0 || this.#isStopped) return;
     const filter = createSubscriptionFilter(this.#alarmPatternTexts);
@@ -267,12 +324,14 @@ export class PresentState {
     // The rule adds each key whose alarm evaluates a live event during this round. Such a key needs no backfill.
     state.evaluatedKeys = evaluatedKeys;
     try {
-      for await (const present of this.#eachPresentTopic(this.#alarmPatternTexts)) {
+      for await (const present of this.#pace(topics)) {
         const { topic, mayReconnect } = present;
         const template = this.#toMessage(filter, topic, null);
         // A device that has lost its node may still reconnect and report, so it is left to the last round.
         if ((mayReconnect === true && !isLast) || !this.#mayNeedBackfill(template, present)) continue;
-        await this.#evaluate(template, (await present.read()).parts, (key) => state.needsBackfill(key, present));
+        const { parts, fetchedFrom } = await present.read();
+        if (fetchedFrom !== undefined && fetchedFrom !== caughtUpEdge) this.#postpone(fetchedFrom, present);
+        else await this.#evaluate(template, parts, (key) => state.needsBackfill(key, present));
       }
     } finally {
       if (state.evaluatedKeys === evaluatedKeys) state.evaluatedKeys = undefined;

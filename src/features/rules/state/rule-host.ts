@@ -44,6 +44,8 @@ export interface RuleHost {
    * If undefined, a rule starts empty.
    */
   readonly eachPresent?: (patterns: readonly string[]) => AsyncIterable<PresentTopic>;
+  /** Lists the edges that still have to deliver the reports of an outage. */
+  readonly listEdgesCatchingUp?: () => Promise<readonly string[]>;
   /**
    * Returns the reports that make up the latest values of a device, newest first. `device` is the cluster-wide name.
    */
@@ -100,11 +102,17 @@ export interface PresentTopic {
   readonly mayReconnect?: boolean;
   /** Set only for the reports of a device that is online. */
   readonly connection?: PresentConnection | undefined;
-  /**
-   * Reads the value. `whole` is `undefined` if it is unknown. `parts` are the events that it is merged from, newest
-   * first.
-   */
-  read(): Promise<{ readonly whole: unknown; readonly parts: readonly PresentEvent[] }>;
+  read(): Promise<PresentValue>;
+}
+
+/** The latest value of a topic. */
+export interface PresentValue {
+  /** The value, or `undefined` if it is unknown. */
+  readonly whole: unknown;
+  /** The events that it is merged from, newest first. */
+  readonly parts: readonly PresentEvent[];
+  /** The edge from which this hub has fetched a part. The report of that part may still be in the edge's outbox. */
+  readonly fetchedFrom?: string | undefined;
 }
 
 /** Where a device is online, and since when. */

@@ -28,6 +28,22 @@ function collectChanges({ bus }: ClusterNode): Alarm[] {
   return changes;
 }
 
+async function restartHub(site: EdgeSite): Promise<void> {
+  await site.settle(site.cluster.stop('hub'), 60_000);
+  await site.startHub();
+}
+
+/** Mends the line, but leaves it slow, and returns when the hub has fetched that a sensor is wet. */
+async function mendUntilFetched(site: EdgeSite, device: string): Promise<void> {
+  await site.mend(0);
+  site.cluster.network.faults.setEverywhere({ delayMinMs: 400, delayMaxMs: 400 });
+  const endMs = site.nowMs + 60_000;
+  while ((await site.settle(site.hub.devices.read(device))).properties['wet'] !== true) {
+    assert.ok(site.nowMs < endMs);
+    await site.cluster.pass(100);
+  }
+}
+
 async function readNumbers(site: EdgeSite): Promise<readonly unknown[]> {
   return (await site.values('hub', 'all')).filter((value) => typeof value === 'object').map(numberOf);
 }
@@ -81,6 +97,35 @@ for (const [mode, node] of [
         'lasting raised 20',
       ]);
     });
+
+    for (const [when, restarts] of [
+      ['at a calm hub', 0],
+      ['at a restarted hub', 1],
+      ['at a hub that restarts again during a second cut', 2],
+    ] as const) {
+      it(`raise and clear each alarm of a long backlog ${when}`, async () => {
+        await site.apply('hub', leakRule());
+        await site.apply('hub', '{ kind: stream, name: alarms, topics: [/alarm/leak/*] }');
+        await site.report('leak/k1', { wet: false }, 40_000);
+        await site.cut();
+        for (const n of upTo(5000)) await site.report('other/o', { n });
+        for (const wet of [true, false, true]) await site.report('leak/k1', { wet }, 10_000);
+        const firstMs = site.nowMs - 30_000;
+        if (restarts > 0) await restartHub(site);
+        await mendUntilFetched(site, 'leak/k1');
+        if (restarts > 1) {
+          await site.cut();
+          await restartHub(site);
+          await site.mend(0);
+        }
+        await site.cluster.pass(120_000);
+        const changes = (await site.values('hub', 'alarms')).filter((value) => isAlarm(value));
+        assert.deepEqual(
+          changes.map(({ change, atMs }) => `${change} ${Math.round((atMs - firstMs) / 5000) * 5 + 0}`),
+          ['raised 0', 'cleared 10', 'raised 20'],
+        );
+      });
+    }
 
     for (const isFirst of [true, false]) {
       const when = isFirst ? 'before the first report' : 'after earlier reports';
@@ -250,5 +295,36 @@ describe('the outbox of an edge @slow', () => {
       [numbers, warnings.map(({ message }) => message)],
       [[3, 4], ['3 messages were removed before the hub had them.']],
     );
+  });
+});
+
+describe('a new rule of a hub, with a value from before the first contact of an edge @slow', () => {
+  let site: EdgeSite;
+  const listRaised = async (): Promise<string[]> => (await site.alarms('hub')).map(({ key }) => key);
+  beforeEach(async () => {
+    site = new EdgeSite({ edge: { bytesPerSecond: 10_000 } });
+    await site.startEdge();
+    await site.report('leak/k1', { wet: true });
+    await site.startHub();
+    await site.cluster.pass(40_000);
+  });
+  afterEach(() => site.stop());
+
+  it('raises its alarm in the first round, also while the edge is away', async () => {
+    await site.cut();
+    await site.apply('hub', leakRule());
+    await site.cluster.pass(3000);
+    assert.deepEqual(await listRaised(), ['k1']);
+  });
+
+  it('raises its alarm when the edge has caught up, although its outbox is never empty', async () => {
+    await site.cut();
+    for (const n of upTo(4000)) await site.report('other/o', { n });
+    await site.mend(20_000);
+    await site.apply('hub', leakRule());
+    await site.cluster.pass(40_000);
+    assert.deepEqual(await listRaised(), []);
+    for (const n of upTo(1200)) await site.report('other/o', { n }, 200);
+    assert.deepEqual(await listRaised(), ['k1']);
   });
 });
