@@ -50,7 +50,7 @@ export const edgesService = {
 /** Lists the edges by name. */
 export const listEdgesWire = defineWire(edgesService, 'list', call<object, readonly EdgeInfo[]>(idempotent));
 
-/** Lists the names of the edges whose outbox had a backlog of old messages at the last contact. */
+/** Lists the names of the edges that are delivering the backlog of an outage, or were cut off recently while they did. */
 export const catchingUpWire = defineWire(edgesService, 'catchingUp', call<void, readonly string[]>(idempotent));
 
 /** Lists the states that one node has stored, including those of removed edges. */

@@ -24,7 +24,12 @@ import { defaultAwayMaxMs } from '../options.js';
 import type { EdgeStatus } from './edge-status.js';
 
 /** The stored state of an edge. Of two records, the one with the higher `version` wins. */
-type EdgeRecord = Omit<EdgeInfo, 'state'> & EdgeStatus & Pick<EdgeStateEvent, 'state'> & { readonly version: number };
+type EdgeRecord = Omit<EdgeInfo, 'state'> & Pick<EdgeStateEvent, 'state'> & StoredStatus & { readonly version: number };
+
+interface StoredStatus extends Omit<EdgeStatus, 'isCatchingUp'> {
+  /** Until when the edge counts as catching up, unless a later status extends or ends that. */
+  readonly catchUpDeadlineMs?: number;
+}
 
 /** The live link of an edge on this node. */
 export interface EdgeConnection {
@@ -35,7 +40,7 @@ export interface EdgeConnection {
 interface Link {
   readonly edge: string;
   /** The edge's last status. An edge of 0.3.0 or earlier sends none. */
-  status: EdgeStatus | undefined;
+  status: StoredStatus | undefined;
   /** When bytes last arrived from the edge, as far as the periodic checks have seen. */
   lastSeenMs: number;
   /** The last known number of devices, which outlasts the channel that has reported them. */
@@ -59,6 +64,8 @@ const table = 'edges-1';
 const timeoutMs = 2000;
 /** Time after the start of a node in which it declares no edge lost, because edges could not reach a stopped hub. */
 const startGraceMs = 30_000;
+/** How long an edge still counts as catching up after its last status. Rules wait that long for it to return. */
+const catchUpWaitMs = 600_000;
 /** How long the record of a removed edge is kept, so that a node that was down does not bring the edge back. */
 const removedKeepMs = 30 * 86_400_000;
 
@@ -76,8 +83,8 @@ export function hasStoredEdges({ storage }: FeatureHost): boolean {
  * edge's `awayMax`, and `removed`. It also reports the lost edges, so that each is reported once. Whoever changes a state
  * publishes it on the bus.
  *
- * Records are written only when a state, a setting or `isCatchingUp` changes. The figures of a connected edge are fetched from its node.
- * After a partition, a record can deny a link that exists. That link's node then corrects it in the next round.
+ * Records are written only when a state, setting or deadline changes. The figures of a connected edge are fetched from
+ * its node. After a partition, a record can deny a link that exists. That link's node then corrects it in the next round.
  */
 export class EdgeDirectory {
   readonly #host: FeatureHost<{ readonly access: Access }>;
@@ -118,10 +125,7 @@ export class EdgeDirectory {
       edgesContract,
       {
         list: () => this.#list(),
-        catchingUp: () =>
-          [...this.#records.values()].flatMap(({ edge, state, isCatchingUp }) =>
-            isCatchingUp === true && state !== 'removed' ? [edge] : [],
-          ),
+        catchingUp: () => this.#listCatchingUp(),
         connected: () => [...this.#links.values()].flatMap((link) => this.#findWithFigures(link) ?? []),
         digest: () => this.#digest(),
         merge: (records) => this.#map.mergeEntries(records),
@@ -154,11 +158,14 @@ export class EdgeDirectory {
         ? this.#findWithFigures(link)
         : undefined;
     return {
-      setStatus: (status) => {
+      setStatus: ({ isCatchingUp, ...reported }) => {
+        // Whole minutes keep each status from causing a write.
+        const deadlineMs = Math.ceil((this.#nowMs + catchUpWaitMs) / 60_000) * 60_000;
+        const status = { ...reported, catchUpDeadlineMs: isCatchingUp ? deadlineMs : 0 };
         const before = this.#records.get(edge);
         link.status = status;
         const record = findOwn();
-        const hasChanged = (['release', 'awayMaxMs', 'isCatchingUp'] as const).some(
+        const hasChanged = (['release', 'awayMaxMs', 'catchUpDeadlineMs'] as const).some(
           (name) => before?.[name] !== status[name],
         );
         if (record !== undefined && hasChanged) this.#write(record);
@@ -283,10 +290,17 @@ export class EdgeDirectory {
       }
     }
     return [...records.values()]
-      .flatMap(({ version: _version, isCatchingUp: _isCatchingUp, state, ...info }) =>
+      .flatMap(({ version: _version, catchUpDeadlineMs: _deadlineMs, state, ...info }) =>
         state === 'removed' ? [] : Object.assign(info, { state }),
       )
       .toSorted((left, right) => (left.edge < right.edge ? -1 : 1));
+  }
+
+  #listCatchingUp(): readonly string[] {
+    const nowMs = this.#nowMs;
+    return [...this.#records.values()].flatMap(({ edge, catchUpDeadlineMs = 0 }) =>
+      catchUpDeadlineMs > nowMs ? [edge] : [],
+    );
   }
 
   /** The nodes that have a directory, by name. The first is the coordinator. */

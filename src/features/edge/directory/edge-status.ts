@@ -12,11 +12,8 @@ import { defaultAwayMaxMs } from '../options.js';
 
 /** What only the edge knows about itself. */
 export interface EdgeStatus extends Pick<EdgeInfo, 'release' | 'awayMaxMs' | 'backlog'> {
-  /**
-   * True if the outbox still has a message from before the previous check, or from before this link. A busy edge always
-   * has some `backlog`, so that number cannot tell.
-   */
-  readonly isCatchingUp?: boolean;
+  /** True while the outbox has a message from before this link. `backlog` cannot tell, because new ones count too. */
+  readonly isCatchingUp: boolean;
 }
 
 /** Only a hub after 0.3.0 gets this message. */
@@ -36,15 +33,14 @@ export function sendStatus(parts: StatusParts, send: (message: StatusMessage) =>
   const { awayMaxMs, streams, clock, logger } = parts;
   const status = { kind: 'status', release: packageVersion, awayMaxMs } as const;
   let sent: StatusMessage | undefined;
-  /** The next sequence of the outbox at the previous check. */
-  let previousNext = Infinity;
+  /** The first sequence that the outbox has recorded during this link. */
+  let firstNew: number | undefined;
   const sendIfChanged = async (): Promise<void> => {
     const infos = await streams.list();
     const backlog = infos.reduce((sum, info) => sum + countWaiting(info), 0);
     const outbox = infos.find(({ name }) => name === outboxStream);
-    const [next = 0, waiting] = [outbox?.next, outbox === undefined ? 0 : countWaiting(outbox)];
-    const isCatchingUp = waiting > 0 && next - waiting < previousNext;
-    previousNext = outbox?.next ?? Infinity;
+    firstNew ??= outbox?.next;
+    const isCatchingUp = outbox?.next !== undefined && outbox.next - countWaiting(outbox) < (firstNew ?? 0);
     if (backlog === sent?.backlog && isCatchingUp === sent.isCatchingUp) return;
     sent = { ...status, backlog, isCatchingUp };
     send(sent);

@@ -48,7 +48,7 @@ const selectorsMax = 50;
 
 /**
  * Yields the topics that match the patterns and have a current value: the states and reports of devices, and retained
- * MQTT messages. Topics use the tenant's own names. Implements `RuleHost.listCurrentTopics`.
+ * MQTT messages. Topics use the tenant's own names. Implements `RuleHost.eachPresent`.
  */
 export async function* listCurrentTopics(
   node: HostNode,
@@ -187,7 +187,7 @@ function toTopics(
   if (findTenant(info.device) === tenant && !id.includes('/')) {
     const read = async (): Promise<PresentValue> => {
       const values = await readLatest(node, info.device);
-      // Behind an edge, a value has an order only if it has come in a report.
+      // A value from a report has a `ReportOrder`, and one that was fetched from an edge has none.
       const isFetched = (values.orders?.length ?? 0) < Object.keys(values.timesMs).length;
       return { ...toReports(info.device, values), fetchedFrom: isFetched ? edge : undefined };
     };

@@ -301,7 +301,10 @@ export class PresentState {
     this.#postponed.set(edge, topics);
   }
 
-  /** Backfills the postponed topics of the edges that have caught up. */
+  /**
+   * Backfills the postponed topics of the edges that have caught up. The list of edges is read after the round, because
+   * an edge can connect during it.
+   */
   async #fillPostponed(): Promise<void> {
     if (this.#postponed.size === 0) return;
     const catchingUp = new Set(await this.#deps.listEdgesCatchingUp?.());

@@ -19,7 +19,7 @@ describe("an edge's estimate of the clock of its hub", () => {
       assertOffset(clock, 5000);
     });
 
-    it(`is not behind after a first exchange with a long ${way}, and is exact after a quick one`, () => {
+    it(`is not behind after a first exchange with a long ${way}, and is accurate after a quick one`, () => {
       const clock = new HubClock(exchange(0, 5000, { [way]: 20_000 })[0]);
       assert.ok(clock.toHubMs(21_000) >= 26_000);
       clock.add(...exchange(60_000, 5000));

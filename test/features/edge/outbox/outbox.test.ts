@@ -99,7 +99,7 @@ for (const [mode, node] of [
     });
 
     for (const [when, restarts] of [
-      ['at a calm hub', 0],
+      ['at a hub that keeps running', 0],
       ['at a restarted hub', 1],
       ['at a hub that restarts again during a second cut', 2],
     ] as const) {
@@ -310,21 +310,35 @@ describe('a new rule of a hub, with a value from before the first contact of an 
   });
   afterEach(() => site.stop());
 
-  it('raises its alarm in the first round, also while the edge is away', async () => {
+  it('raises its alarm in the first round, also if the edge has left without a backlog', async () => {
     await site.cut();
     await site.apply('hub', leakRule());
     await site.cluster.pass(3000);
     assert.deepEqual(await listRaised(), ['k1']);
   });
 
-  it('raises its alarm when the edge has caught up, although its outbox is never empty', async () => {
+  async function applyDuringBacklog(): Promise<void> {
     await site.cut();
     for (const n of upTo(4000)) await site.report('other/o', { n });
     await site.mend(20_000);
     await site.apply('hub', leakRule());
     await site.cluster.pass(40_000);
     assert.deepEqual(await listRaised(), []);
-    for (const n of upTo(1200)) await site.report('other/o', { n }, 200);
+  }
+
+  it('raises its alarm when the backlog of a cut has arrived, although the edge stays behind', async () => {
+    await applyDuringBacklog();
+    for (const n of upTo(8000)) await site.report('other/o', { n }, 15);
+    assert.ok(Number((await site.info('edge', outboxStream)).consumers?.[0]?.pending) > 1000);
+    assert.deepEqual(await listRaised(), ['k1']);
+  });
+
+  it('raises its alarm after about ten minutes if the edge leaves with a backlog', async () => {
+    await applyDuringBacklog();
+    await site.cut();
+    await site.cluster.pass(480_000);
+    assert.deepEqual(await listRaised(), []);
+    await site.cluster.pass(180_000);
     assert.deepEqual(await listRaised(), ['k1']);
   });
 });
