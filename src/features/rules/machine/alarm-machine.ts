@@ -233,7 +233,7 @@ export class AlarmMachine {
   #raiseDueMs(state: KeyState, sinceMs: number, wait: AlarmWait | undefined): number {
     const dueMs = endOfWait(state, sinceMs, wait);
     if (dueMs === Infinity || !this.#rule.isOfDevices) return dueMs;
-    return this.#effects.extendWait?.(dueMs, dueMs - sinceMs, state.cause) ?? dueMs;
+    return this.#effects.extendWait?.(dueMs, dueMs - sinceMs, state) ?? dueMs;
   }
 
   /**

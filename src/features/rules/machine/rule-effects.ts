@@ -65,7 +65,7 @@ export interface RuleEffects {
    * Extends the deadline `dueMs` of a timer that a message of the device could stop, such as `silent`, by the time for
    * which the cluster was down. `waitMs` is the length of the timer. Without this callback, deadlines are not extended.
    */
-  readonly extendWait?: ((dueMs: number, waitMs: number, cause: RuleMessage | undefined) => number) | undefined;
+  readonly extendWait?: ((dueMs: number, waitMs: number, state: Pick<KeyState, 'key' | 'cause'>) => number) | undefined;
   /** Finds the maintenance window that silences an alarm. Without this callback, no alarm is muted. */
   readonly findMute?: FindMute | undefined;
 }

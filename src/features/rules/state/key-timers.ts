@@ -29,6 +29,8 @@ export const timerGraceMs = 100;
 const yieldMsMax = 100;
 /** Number of keys whose timers can wait for delayed events. Beyond it, the earliest ones stop waiting. */
 const delayedKeysMax = 100_000;
+/** How long the timers of a key wait for a report that an edge has announced. A slow line can need minutes for it. */
+const announcedWaitMs = 300_000;
 
 /**
  * Fires the timers of a stateful rule, such as the end of a window or the time after which a device counts as silent.
@@ -44,7 +46,7 @@ export class KeyTimers {
   #waitingSinceMs = Infinity;
   /** True if the last call of `fireDue` used up its byte limit. */
   #isBehind = false;
-  /** The time until which the timers of each key wait for delayed events. Created for the first such event. */
+  /** The keys whose last event was delayed, each with the time until which its timers wait for more. */
   #delayedUntilMs: BoundedMap<string, number> | undefined;
 
   constructor(deps: KeyTimersDeps) {
@@ -61,12 +63,23 @@ export class KeyTimers {
 
   /**
    * Holds the timers of a key that has got an event from the past, `eventMs`. They may be overdue by the clock, while an
-   * event that cancels them is still on its way. That event fires those that were due before it. A backlog is sent
-   * faster than it was recorded, so the wait need not be longer than the delay.
+   * event that cancels them is still on its way. That event fires those that were due before it. The wait is no longer
+   * than the delay, unless the edge has announced such an event (`isNextAnnounced`).
    */
-  awaitDelayedEvents(key: string, eventMs: number, nowMs: number): void {
+  awaitDelayedEvents(key: string, eventMs: number, nowMs: number, isNextAnnounced: boolean): void {
+    const waitMs = isNextAnnounced ? announcedWaitMs : Math.min(nowMs - eventMs, delayedWaitMsMax);
     this.#delayedUntilMs ??= new BoundedMap(delayedKeysMax);
-    this.#delayedUntilMs.set(key, nowMs + Math.min(nowMs - eventMs, delayedWaitMsMax));
+    this.#delayedUntilMs.set(key, nowMs + waitMs);
+  }
+
+  /** True from a delayed event of a key until `endDelay`. */
+  isDelayed(key: string): boolean {
+    return this.#delayedUntilMs?.get(key) !== undefined;
+  }
+
+  /** Call it after an event that has arrived on time, because no older one follows it. */
+  endDelay(key: string): void {
+    this.#delayedUntilMs?.delete(key);
   }
 
   /** Fires the timers that are due at `nowMs`, until about `bytesMax` of records are read. Returns the bytes read. */
@@ -113,13 +126,11 @@ export class KeyTimers {
     this.#deps.changed(nowMs);
   }
 
-  /** Returns how long the timers of a key must still wait for delayed events, if they must. */
+  /** Returns when to check again if the timers of a key must still wait. The next event can shorten a long wait. */
   #findDelayedWaitMs(key: string, nowMs: number): number | undefined {
     const waitMs = (this.#delayedUntilMs?.get(key) ?? nowMs) - nowMs;
     // The second condition keeps a clock that was set back from prolonging the wait.
-    if (waitMs > 0 && waitMs <= delayedWaitMsMax) return waitMs;
-    this.#delayedUntilMs?.delete(key);
-    return undefined;
+    return waitMs > 0 && waitMs <= announcedWaitMs ? Math.min(waitMs, delayedWaitMsMax) : undefined;
   }
 
   /** Returns how long a timer must wait for budget steps or outbox capacity. */

@@ -25,7 +25,7 @@ import { KeyState, type MessagePosition } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
-import { isOutdated, resolveUnheld } from '../outdated-messages.js';
+import { isAnnouncedReport, isOutdated, resolveOutdated, resolveUnheld } from '../outdated-messages.js';
 import type { KeyQueue } from '../scheduling/key-queue.js';
 import { keyCostBytes, NodeTurn } from '../scheduling/node-turn.js';
 import type { RuleScheduler } from '../scheduling/rule-scheduler.js';
@@ -159,7 +159,10 @@ export class RuleState {
       findMute: deps.findMute,
       findDevice: deps.findDevice,
       findModel: deps.findModel,
-      extendWait: (dueMs, waitMs, cause) => {
+      extendWait: (dueMs, waitMs, { key, cause }) => {
+        // An edge has listened to this device while the cluster was down, so no report that ends a `for` is missing.
+        // `silent` is still extended, because an outage of both would otherwise raise it for every device.
+        if (plan.alarm?.silentMs === undefined && this.#timers.isDelayed(key)) return dueMs;
         const overdueMs = this.time.now() - dueMs;
         const uptime = overdueMs < 0 ? undefined : deps.openUptime?.();
         if (uptime === undefined) return dueMs;
@@ -253,6 +256,7 @@ export class RuleState {
     const { key, event } = forwarded;
     if (this.store.machine.plan.holdsCommands) backlog.beforeEvent(slot, key, event);
     const isTaken = this.#take(slot, forwarded);
+    if (this.#timers.isDelayed(key) && findReceivedMs(event) === undefined) this.#timers.endDelay(key);
     if (backlog.isWaiting(key)) {
       const { machine } = this.store;
       const state = machine.plan.alarm && this.store.find(slot, key);
@@ -308,7 +312,8 @@ export class RuleState {
   #noteEventTime({ key, event, takenMs }: ForwardedEvent): number {
     const receivedMs = findReceivedMs(event);
     if (receivedMs === undefined || receivedMs >= takenMs) return takenMs;
-    this.#timers.awaitDelayedEvents(key, receivedMs, this.time.now());
+    const isNextAnnounced = isAnnouncedReport(resolveOutdated(event, this.store.machine.plan));
+    this.#timers.awaitDelayedEvents(key, receivedMs, this.time.now(), isNextAnnounced);
     return receivedMs;
   }
 
@@ -465,7 +470,7 @@ export class RuleState {
     const slot = this.mayQuery && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
     // A query evaluates an event at the present time, which is wrong for one that an edge delivers late.
     if (slot === undefined || findReceivedMs(event) !== undefined) return null;
-    if (isOutdated(event) || this.outbox.backlog.isWaiting(key)) return null;
+    if (isOutdated(event) || this.outbox.backlog.isWaiting(key) || this.#timers.isDelayed(key)) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.maySkipUseTimeWrite(state, nowMs)) return null;
     this.#restorePosition(slot, state);

@@ -28,6 +28,14 @@ function collectChanges({ bus }: ClusterNode): Alarm[] {
   return changes;
 }
 
+/** Returns the changes in the stream `alarms`, sorted as text, with their times rounded to five seconds. */
+async function readTimeline(site: EdgeSite, startMs: number): Promise<string[]> {
+  const changes = (await site.values('hub', 'alarms')).filter((value) => isAlarm(value));
+  return changes
+    .map(({ key, change, atMs }) => `${key} ${change} ${Math.round((atMs - startMs) / 5000) * 5 + 0}`)
+    .toSorted();
+}
+
 async function restartHub(site: EdgeSite): Promise<void> {
   await site.settle(site.cluster.stop('hub'), 60_000);
   await site.startHub();
@@ -124,6 +132,32 @@ for (const [mode, node] of [
           changes.map(({ change, atMs }) => `${change} ${Math.round((atMs - firstMs) / 5000) * 5 + 0}`),
           ['raised 0', 'cleared 10', 'raised 20'],
         );
+      });
+    }
+
+    for (const isRestarted of [false, true]) {
+      it(`end a \`for\` at its true time if the hub ${isRestarted ? 'was down' : 'kept running'} meanwhile`, async () => {
+        await site.apply('hub', leakRule('raise: value.properties.wet, for: 20s'));
+        await site.apply('hub', '{ kind: stream, name: alarms, topics: [/alarm/leak/*] }');
+        await site.report('other/o', { n: 0 }, 40_000);
+        const startMs = site.nowMs;
+        await site.report('leak/before', { wet: true }, 1000);
+        site.cluster.network.faults.isolate('edge');
+        for (const id of ['ended', 'lasting', 'short']) await site.report(`leak/${id}`, { wet: true });
+        if (isRestarted) await site.settle(site.cluster.stop('hub'), 60_000);
+        await site.cluster.pass(startMs + 10_000 - site.nowMs);
+        await site.report('leak/short', { wet: false }, 20_000);
+        for (const id of ['before', 'ended']) await site.report(`leak/${id}`, { wet: false });
+        await site.cluster.pass(60_000);
+        if (isRestarted) await site.startHub();
+        await site.mend(120_000);
+        assert.deepEqual(await readTimeline(site, startMs), [
+          'before cleared 30',
+          'before raised 20',
+          'ended cleared 30',
+          'ended raised 20',
+          'lasting raised 20',
+        ]);
       });
     }
 
@@ -295,6 +329,28 @@ describe('the outbox of an edge @slow', () => {
       [numbers, warnings.map(({ message }) => message)],
       [[3, 4], ['3 messages were removed before the hub had them.']],
     );
+  });
+});
+
+describe('a backlog on a slow line @slow', () => {
+  let site: EdgeSite;
+  afterEach(() => site.stop());
+
+  it('cancels a `for` with a report that arrives more than a minute after its cause', async () => {
+    site = new EdgeSite({ edge: { bytesPerSecond: 10_000 } });
+    await site.start();
+    await site.apply('hub', leakRule('raise: value.properties.wet, for: 60s'));
+    await site.apply('hub', '{ kind: stream, name: alarms, topics: [/alarm/leak/*] }');
+    await site.cluster.pass(40_000);
+    await site.cut();
+    const startMs = site.nowMs;
+    for (const id of ['short', 'lasting']) await site.report(`leak/${id}`, { wet: true });
+    for (const n of upTo(4000)) await site.report('other/o', { n });
+    assert.ok(site.nowMs - startMs < 59_000);
+    await site.report('leak/short', { wet: false });
+    await site.report('leak/lasting', { wet: true }, 120_000);
+    await site.mend(180_000);
+    assert.deepEqual(await readTimeline(site, startMs), ['lasting raised 60']);
   });
 });
 
