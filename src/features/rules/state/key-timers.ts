@@ -72,9 +72,9 @@ export class KeyTimers {
     this.#delayedUntilMs.set(key, nowMs + waitMs);
   }
 
-  /** True from a delayed event of a key until `endDelay`. */
-  isDelayed(key: string): boolean {
-    return this.#delayedUntilMs?.get(key) !== undefined;
+  /** True from a delayed event of a key until `endDelay`, or until the timers that waited for more have fired. */
+  isDelayed(key: string, nowMs: number): boolean {
+    return nowMs < (this.#delayedUntilMs?.get(key) ?? -Infinity) + 2 * delayedWaitMsMax;
   }
 
   /** Call it after an event that has arrived on time, because no older one follows it. */

@@ -160,10 +160,11 @@ export class RuleState {
       findDevice: deps.findDevice,
       findModel: deps.findModel,
       extendWait: (dueMs, waitMs, { key, cause }) => {
-        // An edge has listened to this device while the cluster was down, so no report that ends a `for` is missing.
+        const nowMs = this.time.now();
+        // An edge has kept the reports that this cluster missed, so a `for` ends as if the cluster had been running.
         // `silent` is still extended, because an outage of both would otherwise raise it for every device.
-        if (plan.alarm?.silentMs === undefined && this.#timers.isDelayed(key)) return dueMs;
-        const overdueMs = this.time.now() - dueMs;
+        if (this.#timers.isDelayed(key, nowMs) && this.store.machine.plan.alarm?.silentMs === undefined) return dueMs;
+        const overdueMs = nowMs - dueMs;
         const uptime = overdueMs < 0 ? undefined : deps.openUptime?.();
         if (uptime === undefined) return dueMs;
         const delayMs = uptime.findDelayMs(waitMs, overdueMs, isDisconnected(cause?.value));
@@ -256,7 +257,7 @@ export class RuleState {
     const { key, event } = forwarded;
     if (this.store.machine.plan.holdsCommands) backlog.beforeEvent(slot, key, event);
     const isTaken = this.#take(slot, forwarded);
-    if (this.#timers.isDelayed(key) && findReceivedMs(event) === undefined) this.#timers.endDelay(key);
+    if (findReceivedMs(event) === undefined) this.#timers.endDelay(key);
     if (backlog.isWaiting(key)) {
       const { machine } = this.store;
       const state = machine.plan.alarm && this.store.find(slot, key);
@@ -312,7 +313,10 @@ export class RuleState {
   #noteEventTime({ key, event, takenMs }: ForwardedEvent): number {
     const receivedMs = findReceivedMs(event);
     if (receivedMs === undefined || receivedMs >= takenMs) return takenMs;
-    const isNextAnnounced = isAnnouncedReport(resolveOutdated(event, this.store.machine.plan));
+    const { plan } = this.store.machine;
+    // An edge announces the next report of a topic, which has the same key only if the key comes from the topic.
+    const mayCancelTimer = plan.keyCapture !== undefined && (plan.alarm?.forMs ?? plan.alarm?.clearForMs) !== undefined;
+    const isNextAnnounced = mayCancelTimer && isAnnouncedReport(resolveOutdated(event, plan));
     this.#timers.awaitDelayedEvents(key, receivedMs, this.time.now(), isNextAnnounced);
     return receivedMs;
   }
@@ -464,13 +468,18 @@ export class RuleState {
     });
   }
 
+  /** True if the commands or timers of a key wait for its next event, which must then be processed. */
+  #awaitsBacklog(key: string, nowMs: number): boolean {
+    return this.outbox.backlog.isWaiting(key) || this.#timers.isDelayed(key, nowMs);
+  }
+
   #evaluateQuery({ key, event }: ForwardedEvent, nowMs: number): UnchangedOutcome | null {
     const { store } = this;
     const { scheduler } = this.#deps;
     const slot = this.mayQuery && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
     // A query evaluates an event at the present time, which is wrong for one that an edge delivers late.
     if (slot === undefined || findReceivedMs(event) !== undefined) return null;
-    if (isOutdated(event) || this.outbox.backlog.isWaiting(key) || this.#timers.isDelayed(key)) return null;
+    if (isOutdated(event) || this.#awaitsBacklog(key, nowMs)) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.maySkipUseTimeWrite(state, nowMs)) return null;
     this.#restorePosition(slot, state);

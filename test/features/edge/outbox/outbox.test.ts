@@ -332,11 +332,25 @@ describe('the outbox of an edge @slow', () => {
   });
 });
 
-describe('a backlog on a slow line @slow', () => {
+describe('a `for` at a hub @slow', () => {
   let site: EdgeSite;
   afterEach(() => site.stop());
 
-  it('cancels a `for` with a report that arrives more than a minute after its cause', async () => {
+  it('is extended by downtime that begins long after a delayed report', async () => {
+    site = new EdgeSite();
+    await site.start();
+    await site.apply('hub', leakRule('raise: value.properties.wet, for: 5m'));
+    await site.cluster.pass(40_000);
+    site.cluster.network.faults.isolate('edge');
+    await site.report('leak/k1', { wet: true }, 3000);
+    await site.mend(180_000);
+    site.cluster.network.faults.isolate('edge');
+    site.cluster.network.machine('hub').loop.pause(180_000);
+    await site.report('leak/k1', { wet: false }, 190_000);
+    assert.deepEqual(await site.alarms('hub'), []);
+  });
+
+  it('is cancelled by a report that a slow line delivers more than a minute after its cause', async () => {
     site = new EdgeSite({ edge: { bytesPerSecond: 10_000 } });
     await site.start();
     await site.apply('hub', leakRule('raise: value.properties.wet, for: 60s'));
