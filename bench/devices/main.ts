@@ -65,7 +65,8 @@ function msWithout({ fromMs, toMs, cpuMs }: Callback, spans: readonly Span[]): n
 
 function show(phase: string, title: string, lists: readonly (readonly number[])[]): void {
   if (process.argv.includes('--json')) {
-    return console.log(JSON.stringify({ phase, title, longestCallbackMs: Math.max(1, ...lists.flat()) }));
+    console.log(JSON.stringify({ phase, title, longestCallbackMs: Math.max(1, ...lists.flat()) }));
+    return;
   }
   const texts = lists.map(
     (times) => `${times.filter((ms) => ms > 10).length} (${Math.max(1, ...times).toFixed(1)} ms)`,

@@ -30,7 +30,9 @@ try {
     brokers: mqttPorts.map((port) => `mqtt://127.0.0.1:${port}`),
     every: '10m',
     download: 'mqtt',
-    onEvent: (_device, event) => void (event.kind === 'order' && orderIds.add(event.id)),
+    onEvent: (_device, event) => {
+      if (event.kind === 'order') orderIds.add(event.id);
+    },
   });
   await measure(simulation);
 } finally {

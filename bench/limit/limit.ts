@@ -47,9 +47,13 @@ const rpc: RpcSide = {
       const onFrame: OnFrame = (id, bytes, start, end) => {
         awake?.onReceived();
         if (!objects) {
-          if (start === 0 || end - start <= besideBytes) return writer.frame(id, bytes, start, end);
+          if (start === 0 || end - start <= besideBytes) {
+            writer.frame(id, bytes, start, end);
+            return;
+          }
           // It is written without a copy and the receive buffer is about to be used again.
-          return writer.frame(id, Buffer.from(bytes.subarray(start, end)), 0, end - start);
+          writer.frame(id, Buffer.from(bytes.subarray(start, end)), 0, end - start);
+          return;
         }
         const packed = packr.pack(packr.unpack(bytes, { start, end }), REUSE_BUFFER_MODE);
         writer.frame(id, packed, packed.start, packed.end);
@@ -99,7 +103,10 @@ const bus: BusSide = {
     const objects = setup.payload === 'iot';
     return listen(place(setup), (read) => {
       read((topic, bytes, start, end) => {
-        if (!objects) return wanted.onEvent(topic, bytes.subarray(start, end));
+        if (!objects) {
+          wanted.onEvent(topic, bytes.subarray(start, end));
+          return;
+        }
         const batch = packr.unpack(bytes, { start, end }) as readonly unknown[];
         for (const event of batch) wanted.onEvent(topic, event);
       });

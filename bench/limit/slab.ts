@@ -44,7 +44,10 @@ export class SlabWriter {
   /** Writes a frame with the bytes from `start` to `end` of `source`. */
   frame(id: number, source: Uint8Array, start: number, end: number): void {
     const length = end - start;
-    if (length > besideBytes) return this.#beside(id, source.subarray(start, end));
+    if (length > besideBytes) {
+      this.#beside(id, source.subarray(start, end));
+      return;
+    }
     const at = this.#header(id, length);
     const whole = start === 0 && end === source.length;
     this.#slab.bytes.set(whole ? source : source.subarray(start, end), at);
@@ -155,7 +158,10 @@ export class FrameReader {
       const length = readU32(buffer, at);
       const end = at + headerBytes + length;
       if (end > filled) {
-        if (length + headerBytes > receiveBytes) return this.#startLarge(at, filled, length);
+        if (length + headerBytes > receiveBytes) {
+          this.#startLarge(at, filled, length);
+          return;
+        }
         break;
       }
       this.#onFrame(readU32(buffer, at + 4), buffer, at + headerBytes, end);

@@ -109,7 +109,10 @@ async function compareWithRelease(options: MqttRun): Promise<void> {
     .filter(([name]) => name.endsWith('in bursts') || name === cleanCase)
     .map(([name, traffic]): Case[] => [[`without tenants: ${name}`, traffic, [['scalebus', released, 1]]]]);
   const why = findObstacle(baselineRelease);
-  if (why === undefined) return measureGroups(['scalebus', released], groups, options);
+  if (why === undefined) {
+    await measureGroups(['scalebus', released], groups, options);
+    return;
+  }
   for (const [name] of groups.flat()) addAbsent(options, 'skipped', name, [released, why]);
 }
 

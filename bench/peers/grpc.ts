@@ -120,7 +120,10 @@ const stream: StreamSide = {
       const fill = (): void => {
         while (!state.cancelled) {
           sent += 1;
-          if (!call.write(values[(sent - 1) % values.length])) return call.once('drain', fill);
+          if (!call.write(values[(sent - 1) % values.length])) {
+            call.once('drain', fill);
+            return;
+          }
         }
       };
       fill();

@@ -74,7 +74,10 @@ const bus: BusSide = {
       connection.subscribe(subject(topic), {
         ...(group === undefined ? {} : { queue: group }),
         callback: (_cause, { data }) => {
-          if (setup.variant !== 'batched') return onEvent(index, decode(data));
+          if (setup.variant !== 'batched') {
+            onEvent(index, decode(data));
+            return;
+          }
           for (const event of decode(data) as readonly unknown[]) onEvent(index, event);
         },
       });

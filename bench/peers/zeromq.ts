@@ -114,7 +114,10 @@ const bus: BusSide = {
     read(socket, ([topic, data]) => {
       if (topic === undefined || data === undefined) return;
       const index = indexes.get(topic.toString('latin1')) ?? 0;
-      if (setup.variant !== 'batched') return onEvent(index, decode(data));
+      if (setup.variant !== 'batched') {
+        onEvent(index, decode(data));
+        return;
+      }
       for (const event of decode(data) as readonly unknown[]) onEvent(index, event);
     });
     return { address: addressOf(setup), stop: () => socket.close() };

@@ -129,8 +129,14 @@ class BareNode {
   }
 
   #onPacket(device: Socket, packet: Buffer, intervalMs: number): void {
-    if (packet[0] === 0x10) return send(device, connack);
-    if (packet[0] === 0x82) return send(device, suback);
+    if (packet[0] === 0x10) {
+      send(device, connack);
+      return;
+    }
+    if (packet[0] === 0x82) {
+      send(device, suback);
+      return;
+    }
     if (intervalMs < this.#intervalMs) {
       this.#intervalMs = intervalMs;
       clearTimeout(this.#timer);

@@ -298,7 +298,8 @@ function show({ lines }: Sheet, found: ReadonlyMap<string, Record<string, number
       value,
       most: 'atMost' in goal ? goal.atMost : undefined,
     }));
-    return console.log(JSON.stringify({ bench: 'plant', figures: Object.fromEntries(found), goals: judged }));
+    console.log(JSON.stringify({ bench: 'plant', figures: Object.fromEntries(found), goals: judged }));
+    return;
   }
   const sorted = lines.toSorted((left, right) => left.case.localeCompare(right.case, 'en', { numeric: true }));
   console.log(`plant (CPU, calls and syncs of all processes, for one report)\n${tableText(sorted)}\n`);

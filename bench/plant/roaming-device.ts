@@ -118,7 +118,10 @@ export class RoamingDevice {
   roam(step: number): void {
     this.stop();
     this.awaySinceMs ??= performance.now();
-    if (this.#setup.tls === undefined) return this.#begin(step);
+    if (this.#setup.tls === undefined) {
+      this.#begin(step);
+      return;
+    }
     waitingHellos.set(this, () => this.#begin(step));
     helloTurn ??= setImmediate(sendHellos);
   }
@@ -178,13 +181,19 @@ export class RoamingDevice {
     if (packet.cmd === 'puback') this.#settle(packet.messageId ?? 0);
     if (packet.cmd === 'connack') this.#onConnack(packet);
     if (packet.cmd !== 'suback' || this.#setup.isPersistent !== true) return;
-    if (packet.granted[0] !== 1) return this.#close('refused');
+    if (packet.granted[0] !== 1) {
+      this.#close('refused');
+      return;
+    }
     this.#hasSession = true;
     this.#resume();
   }
 
   #onConnack({ returnCode, sessionPresent }: IConnackPacket): void {
-    if (returnCode !== 0) return this.#close('refused');
+    if (returnCode !== 0) {
+      this.#close('refused');
+      return;
+    }
     this.#ending = 'dropped';
     if (this.#hasSession && !sessionPresent) this.lostSessions += 1;
     this.#hasSession &&= sessionPresent;

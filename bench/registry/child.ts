@@ -58,11 +58,9 @@ export const roles: Roles = {
           }),
         leads: () => /^scalebus_registry_leader(?:\{.*\})? 1/m.test(node.metricsText()),
         watch: () =>
-          void node.config.watch(
-            'bench',
-            anyValue,
-            (value) => void (value === undefined || arrivalsUs.push(sharedNowUs())),
-          ),
+          void node.config.watch('bench', anyValue, (value) => {
+            if (value !== undefined) arrivalsUs.push(sharedNowUs());
+          }),
         arrivals: () => arrivalsUs,
         apply: async (count: number) => applyInTurn(node, count),
         syncUs: measureSync,

@@ -56,7 +56,9 @@ export function startProgram(node: ClusterNode, isSecond: boolean, stopping: Abo
   node.bus.respond('/slow', ({ value }) => work(value, stopping));
   node.rpc.register(programService, {
     slow: (input) => work(input, stopping),
-    tell: async (input) => void (await work(input, stopping)),
+    tell: async (input) => {
+      await work(input, stopping);
+    },
     fill: async ({ stream: name, records, objects }) => {
       const kept = await node.streams.define(name, {});
       const value = Array.from({ length: objects }, () => ({}));

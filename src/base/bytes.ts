@@ -140,7 +140,10 @@ export class ByteWriter {
   /** Fills in the length of a block. Two bytes of LEB128 are reserved for it; a longer block is moved. */
   endBlock(start: number): void {
     const length = this.#length - start;
-    if (length >= 0x4000) return this.#endLongBlock(start, length);
+    if (length >= 0x4000) {
+      this.#endLongBlock(start, length);
+      return;
+    }
     this.#bytes[start - 2] = (length & 0x7f) | 0x80;
     this.#bytes[start - 1] = length >>> 7;
   }

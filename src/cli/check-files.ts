@@ -70,8 +70,12 @@ const checks: Readonly<
   config: checkConfig,
   resources: checkResources,
   rule: (file, extensions) => checkRuleFiles([file], extensions),
-  product: async (file) => void (await readProductFiles([file])),
-  profile: async (file) => void (await loadDeviceProtocol({ file, text: await readText(file) })),
+  product: async (file) => {
+    await readProductFiles([file]);
+  },
+  profile: async (file) => {
+    await loadDeviceProtocol({ file, text: await readText(file) });
+  },
 };
 
 async function checkRuleFiles(

@@ -75,7 +75,10 @@ export function parseWith(
   // Renames the calls in place. A method call (`rcall`) has the `args` `[name, receiver, arguments]`, and a function
   // `call` has `[name, arguments]`.
   const visit = (node: unknown): void => {
-    if (Array.isArray(node)) return node.forEach(visit);
+    if (Array.isArray(node)) {
+      node.forEach(visit);
+      return;
+    }
     if (!isNode(node)) return;
     if (node.op === 'rcall' && node.args[0] === 'matches') {
       node.args[0] = matchesAlias;

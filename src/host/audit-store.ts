@@ -75,7 +75,10 @@ export class AuditStore {
     if (entries.push(numbered) > this.#entriesMax) entries.shift();
     if (this.#state === undefined) return;
     this.#unwritten.set(this.#toKey(kind, numbered), numbered);
-    if (kind === 'administration' || this.#node.state !== 'running') return this.#write();
+    if (kind === 'administration' || this.#node.state !== 'running') {
+      this.#write();
+      return;
+    }
     if (this.#cancelTimer !== undefined) return;
     const { clock } = this.#node.parts;
     this.#cancelTimer = clock.setTimer(after(clock.now(), otherDelayMs), () => this.#write());

@@ -128,7 +128,8 @@ export class ClockWatch {
         const [wallMs] = bytesToTimes(response);
         // After a pause of this process, a stale response can arrive before its timeout fires.
         if (wallMs === undefined || clock.now() - requestedAt > retryMs) {
-          return this.#pollTimer.set(after(clock.now(), retryMs));
+          this.#pollTimer.set(after(clock.now(), retryMs));
+          return;
         }
         this.#check.recordVote(addressToMachine(address), wallMs);
         this.#report();

@@ -33,7 +33,10 @@ export class FollowFeed {
 
   send(topic: string, create: () => object): void {
     if (!this.followers.matches(topic)) return;
-    if (!this.#rateLimit.take(this.#deps.clock.now())) return this.#omit();
+    if (!this.#rateLimit.take(this.#deps.clock.now())) {
+      this.#omit();
+      return;
+    }
     const entry = { ...create(), ...(this.#omittedCount === 0 ? {} : { omitted: this.#omittedCount }) };
     this.#omittedCount = 0;
     // Defer the publish, because the entry may have been logged from inside the bus or a link.

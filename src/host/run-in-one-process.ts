@@ -75,7 +75,8 @@ class LockedResource implements RunningResource {
       await this.#running?.stop('replaced');
       this.#running = undefined;
       this.#pendingDocument = document;
-      return this.#retryAfter(retryMs);
+      this.#retryAfter(retryMs);
+      return;
     }
     try {
       if (this.#running === undefined) this.#running = await start(document);

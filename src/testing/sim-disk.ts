@@ -176,7 +176,10 @@ export class SimDisk {
       const begin = (): void => void this.#clock.setTimer(after(this.#clock.now(), delayMs), end);
       const end = (): void => {
         if (generation !== this.#generation) return;
-        if (this.#stalledCalls !== undefined) return void this.#stalledCalls.push(begin);
+        if (this.#stalledCalls !== undefined) {
+          this.#stalledCalls.push(begin);
+          return;
+        }
         this.#calls.delete(call);
         try {
           resolve(work(1));

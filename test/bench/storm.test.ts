@@ -85,7 +85,9 @@ describe('a device of a reconnect storm', () => {
       retryMs: [1, 1],
       timeouts: { connectMs: 60_000, ackMs: 60_000, ...timeouts },
       onReady: () => device.report(0),
-      onClosed: (_device, ending) => void (endings.push(ending) === 2 && device.stop()),
+      onClosed: (_device, ending) => {
+        if (endings.push(ending) === 2) device.stop();
+      },
     });
     ends.push(() => device.stop());
     device.roam(0);

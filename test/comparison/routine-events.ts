@@ -22,7 +22,9 @@ const procedures = {
       await Promise.all(site.servers.map((name) => site.startServer(name)));
       await untilHealthy(site);
     }),
-  'added node': async (site) => void (await addServer(site)),
+  'added node': async (site) => {
+    await addServer(site);
+  },
   'added and removed node': async (site, random) => {
     const name = await addServer(site);
     await site.sleep(random.below(10_000));

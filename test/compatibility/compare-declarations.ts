@@ -100,7 +100,10 @@ class Comparison {
     const { way, old, today, direction } = pair;
     const [before, now] = [split(old), split(today)];
     // A type that depends on a type parameter has no members yet. Only its constraint can be compared.
-    if ([...before, ...now].some(isGeneric)) return this.#compareConstraints(pair);
+    if ([...before, ...now].some(isGeneric)) {
+      this.#compareConstraints(pair);
+      return;
+    }
     const [given, taken] = direction === 'gets' ? [now, old] : [before, today];
     const paired = new Set<ts.Type>();
     for (const type of before.filter(isObject)) {
@@ -157,7 +160,10 @@ class Comparison {
     const { way, old, today, direction } = pair;
     const checker = this.#checker;
     if (direction === 'supplies' && this.#isHandle(old)) return;
-    if (isFromLibrary(old) && isFromLibrary(today)) return this.#compareLibraryTypes(pair);
+    if (isFromLibrary(old) && isFromLibrary(today)) {
+      this.#compareLibraryTypes(pair);
+      return;
+    }
     this.#compareMembers(pair);
     for (const { keyType, type } of checker.getIndexInfosOfType(old)) {
       const now =

@@ -242,7 +242,9 @@ for (const release of selectBuilds(recordedReleases)) {
     // The variable is set, so that a reader which resolves the stored text would change the key.
     const variable = 'the value of the variable';
     before(() => void (process.env['ADMIN_PASSWORD'] = variable));
-    after(() => void delete process.env['ADMIN_PASSWORD']);
+    after(() => {
+      delete process.env['ADMIN_PASSWORD'];
+    });
   });
 }
 

@@ -100,7 +100,9 @@ describe('HTTP clients that do not read', () => {
     await serve(
       new UnreadBytes(Infinity),
       () => ({ run }),
-      async (ask) => void (await ask(3)),
+      async (ask) => {
+        await ask(3);
+      },
     );
     assert.equal(ended, 3);
   });

@@ -39,7 +39,9 @@ export function openLocks({ node: { registry } }: WorkloadContext): Promise<Work
 
 /** Each number is a run of one job, which every node may do. */
 export async function openJobs({ node: { jobs }, onArrival }: WorkloadContext): Promise<Workload> {
-  await jobs.define('work', {}, async ({ id }) => void (await onArrival(Number(id))));
+  await jobs.define('work', {}, async ({ id }) => {
+    await onArrival(Number(id));
+  });
   async function find(id: number): Promise<Held[]> {
     const status = await jobs.status('work', String(id));
     if (status === undefined) return [];

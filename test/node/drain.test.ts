@@ -464,7 +464,9 @@ describe('draining the handlers of a stopping node', () => {
 
   it('lets a running handler observe an event of another node', async () => {
     const answer = firstValueFrom(worker.bus.observe('/answer'));
-    const { result } = await begin('call', async () => void (await answer));
+    const { result } = await begin('call', async () => {
+      await answer;
+    });
     void worker.stop();
     await cluster.pass(500);
     leader.bus.publish('/answer', 1);

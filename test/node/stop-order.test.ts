@@ -16,7 +16,9 @@ describe('the order of modules and handlers in a shutdown', () => {
 
   async function start(options: Parameters<SimCluster['start']>[1]): Promise<void> {
     hints = [];
-    const warn = (text: string): void => void (text.includes('stopOrder') && hints.push(text));
+    const warn = (text: string): void => {
+      if (text.includes('stopOrder')) hints.push(text);
+    };
     cluster = new SimCluster(1, ['store', 'worker']);
     store = await cluster.settle(cluster.start('store', { data: '/data', registry: true }));
     worker = await cluster.settle(cluster.start('worker', { ...options, logger: { ...silentLogger, warn } }));

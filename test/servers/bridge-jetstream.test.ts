@@ -87,8 +87,9 @@ describe('a bridge to a real JetStream', () => {
         refused: 'x'.repeat(20_000),
         wrongLogin: { password: 'expired' },
         hang: (isHanging) => server.signal(isHanging ? 'SIGSTOP' : 'SIGCONT'),
-        put: async (values) =>
-          void (await Promise.all(values.map((value) => client.publish('orders.new', JSON.stringify(value))))),
+        put: async (values) => {
+          await Promise.all(values.map((value) => client.publish('orders.new', JSON.stringify(value))));
+        },
       };
     },
     { receives: true },

@@ -54,8 +54,9 @@ describe('a bridge to a real Redis', () => {
         refused: { n: -1 },
         wrongLogin: { password: 'expired' },
         hang: (isHanging) => server.signal(isHanging ? 'SIGSTOP' : 'SIGCONT'),
-        put: async (values) =>
-          void (await Promise.all(values.map((value) => client.xAdd('in', '*', { payload: JSON.stringify(value) })))),
+        put: async (values) => {
+          await Promise.all(values.map((value) => client.xAdd('in', '*', { payload: JSON.stringify(value) })));
+        },
       };
     },
     { receives: true },

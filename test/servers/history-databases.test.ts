@@ -55,7 +55,10 @@ async function startRefusingProxy(url: string): Promise<Refusing> {
   const proxy = createServer((request, response) => {
     const pass = async (): Promise<void> => {
       const body = await buffer(request);
-      if (isRefusing && /DELETE.*device/.test(body.toString())) return void response.writeHead(403).end('not today');
+      if (isRefusing && /DELETE.*device/.test(body.toString())) {
+        response.writeHead(403).end('not today');
+        return;
+      }
       const { authorization, 'content-type': type = '' } = request.headers;
       const headers = { connection: 'close', 'content-type': type, ...(authorization && { authorization }) };
       const answer = await fetch(`${url}${request.url}`, { method: 'POST', body, headers });

@@ -7,8 +7,14 @@ import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 
 /** Writes the key `/a/b` with the value `one` into the namespace `old`, in format 1. Never change what it writes. */
 export async function writeFormat1(type: StoreType, port: number): Promise<void> {
-  if (type === 'zookeeper') return writeZnodes(port);
-  if (type !== 'etcd') return writeTables(type, port);
+  if (type === 'zookeeper') {
+    await writeZnodes(port);
+    return;
+  }
+  if (type !== 'etcd') {
+    await writeTables(type, port);
+    return;
+  }
   const body = JSON.stringify({ key: btoa('/old/a/b'), value: btoa('one') });
   await fetch(`http://127.0.0.1:${port}/v3/kv/put`, { method: 'POST', body });
 }

@@ -52,7 +52,10 @@ export function useLiveEvents(patterns: readonly string[], isEnabled: boolean, s
     const fail = (error: unknown): void => {
       if (abort.signal.aborted) return;
       // Proxies limit the duration of a response, so the end of one that has lasted is no failure.
-      if (performance.now() - openedAtMs > retryMs) return open();
+      if (performance.now() - openedAtMs > retryMs) {
+        open();
+        return;
+      }
       setFeed((old) => ({ ...old, state: 'connecting', error: messageOf(error) }));
       setTimeout(() => abort.signal.aborted || setAttempt(attempt + 1), retryMs);
     };

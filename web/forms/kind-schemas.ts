@@ -16,7 +16,10 @@ export function useDeclaredKinds(): DeclaredKinds | undefined {
   // The schemas are in `cached`. Setting a new state object only triggers a render, or reports the failure to load.
   const [state, setState] = useState<{ readonly error?: unknown }>({});
   useEffect(() => {
-    if (cached !== undefined) return setState({});
+    if (cached !== undefined) {
+      setState({});
+      return;
+    }
     load().then(
       () => setState({}),
       (error: unknown) => setState({ error }),

@@ -189,7 +189,10 @@ function ChangeAll({ name, action }: { name: string; action: BulkAction }): VNod
 function Start({ name }: { name: string }): VNode {
   const start = async ({ id = '', input = '', at = '', finished = '' }: FormValues): Promise<void> => {
     const optionalFields = { ...(input !== '' && { input: readValue(input) }), ...(at !== '' && { at }) };
-    if (id === '') return void (await post('jobs/add', { name, ...optionalFields }));
+    if (id === '') {
+      await post('jobs/add', { name, ...optionalFields });
+      return;
+    }
     const { isNew } = await post('jobs/start', {
       name,
       id,

@@ -45,7 +45,10 @@ export class ProviderBindings {
    * use it.
    */
   async endHandlers(): Promise<void> {
-    if (this.#node.state === 'stopping') return this.#node.stop();
+    if (this.#node.state === 'stopping') {
+      await this.#node.stop();
+      return;
+    }
     // The host is the internal object that starts and stops the node's features. This separately bundled entry cannot
     // import its getter, `hostOf`, so it reads the same symbol.
     const host: FeatureHost | undefined = Reflect.get(this.#node.parts, Symbol.for('scalebus.host'));

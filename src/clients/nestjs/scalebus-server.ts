@@ -58,7 +58,8 @@ export class ScalebusServer extends Server implements CustomTransportStrategy {
       }
     } catch (error) {
       this.close();
-      return done(error);
+      done(error);
+      return;
     }
     done();
   }

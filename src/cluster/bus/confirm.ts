@@ -42,7 +42,10 @@ export function publishConfirmed(
     const localHandlers = level === 'handled' ? new Barrier() : undefined;
     // Fast path: `tryLocalOnly` returns `undefined`, without publishing, if the event needs groups or other nodes.
     const receipt = choose === undefined ? publisher.tryLocalOnly(topic, value, options, localHandlers) : undefined;
-    if (receipt !== undefined) return new LocalConfirmation(deps, receipt, localHandlers, resolve).begin(timeoutMs);
+    if (receipt !== undefined) {
+      new LocalConfirmation(deps, receipt, localHandlers, resolve).begin(timeoutMs);
+      return;
+    }
     const confirmation = new Confirmation(self, level, localHandlers, choose);
     confirmation.begin(publisher.startConfirmed(topic, value, options, confirmation));
     deadlines.set(confirmation, after(clock.now(), timeoutMs));
@@ -81,7 +84,10 @@ class LocalConfirmation implements WheelEntry {
 
   begin(timeoutMs: number): void {
     const localHandlers = this.#localHandlers;
-    if (localHandlers === undefined || this.#receipt.local === 0) return this.#report(noMissing);
+    if (localHandlers === undefined || this.#receipt.local === 0) {
+      this.#report(noMissing);
+      return;
+    }
     localHandlers.settle(true);
     // The initial count is now released, so the barrier is still closed only if a handler has not finished.
     if (!localHandlers.isOpen) this.#deps.deadlines.set(this, after(this.#deps.clock.now(), timeoutMs));
@@ -96,7 +102,10 @@ class LocalConfirmation implements WheelEntry {
   #end({ failed, isFinal, hasDropped }: Barrier): void {
     const { deadlines, self } = this.#deps;
     deadlines.cancel(this);
-    if (failed === 0) return this.#report(noMissing);
+    if (failed === 0) {
+      this.#report(noMissing);
+      return;
+    }
     // `isFinal` tells the caller that a retry would fail in the same way. That is not so if a full queue dropped the
     // event.
     this.#report([{ node: self, why: 'handler-failed', ...(isFinal && !hasDropped && { isFinal }) }]);

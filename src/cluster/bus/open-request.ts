@@ -154,7 +154,10 @@ export class OpenRequest {
 
   /** Ends the request when no target can respond any more. */
   #endWithoutTargets(): void {
-    if (this.#isSent) return this.#end(undefined);
+    if (this.#isSent) {
+      this.#end(undefined);
+      return;
+    }
     const unreachableNote =
       this.#unconfirmedNodes.size === 0 ? '' : `; ${[...this.#unconfirmedNodes].join(', ')} could not be asked`;
     this.#end(new ClusterError('no-responders', `no node responds on ${this.#options.topic}${unreachableNote}`));

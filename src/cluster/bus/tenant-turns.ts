@@ -206,7 +206,10 @@ export class TenantTurns {
    */
   run(tenant: string, work: () => void): void {
     let queue = this.#queuedWork.get(tenant);
-    if (queue === undefined && !this.isFull(tenant)) return work();
+    if (queue === undefined && !this.isFull(tenant)) {
+      work();
+      return;
+    }
     if (queue === undefined) this.#queuedWork.set(tenant, (queue = new BoundedQueue(Infinity)));
     queue.push(work);
   }
@@ -266,7 +269,10 @@ export class TenantTurns {
     const [{ sinceMs } = { sinceMs: Infinity }] = this.#slices.values();
     // If this turn is already long, postpone the new time slices to the next one.
     this.#hasPostponedRenewal = !this.#hasPostponedRenewal && this.#clock.now() - sinceMs >= 1.5 * tenantSliceMs;
-    if (this.#hasPostponedRenewal) return endTurnWith(this.#clock, this.#renewSlices);
+    if (this.#hasPostponedRenewal) {
+      endTurnWith(this.#clock, this.#renewSlices);
+      return;
+    }
     this.#slices.clear();
     for (const [tenant, unacknowledged] of this.#unacknowledged) {
       if (endWait(unacknowledged, remoteDeliveriesMax) || unacknowledged.count === 0) {

@@ -84,7 +84,10 @@ export class ForeignSetup {
   #admit(link: RsocketLink, { watch, ...login }: ForeignLogin, setup: Setup): void {
     if (link.isEnded) return;
     const refusal = this.#owner.findRefusal(login.name) ?? this.#registerWithAccount(link, login.account);
-    if (refusal !== undefined) return this.#reject(link, refusal);
+    if (refusal !== undefined) {
+      this.#reject(link, refusal);
+      return;
+    }
     const { remote } = link.connection;
     link.engine.metadataForm = 'composite';
     // A foreign client has no scalebus handshake, so its epoch and wire version are 0.

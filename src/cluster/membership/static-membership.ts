@@ -264,7 +264,10 @@ export class StaticMembership implements Membership {
 
   #countDown(member: Member, leftMs: number): void {
     const cancel = this.#clock.setTimer(after(this.#clock.now(), Math.min(leftMs, stepMs)), () => {
-      if (leftMs > stepMs) return this.#countDown(member, leftMs - stepMs);
+      if (leftMs > stepMs) {
+        this.#countDown(member, leftMs - stepMs);
+        return;
+      }
       this.#failTimers.delete(member.name);
       this.#applyAndQueueEvent('failed', { ...member, status: 'failed' });
       this.#applyAndQueueEvent('joined', { ...member, epoch: unknownEpoch, status: 'suspect' });

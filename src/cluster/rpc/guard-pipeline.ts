@@ -232,7 +232,10 @@ class OperatorGuard {
     };
     const next = inner.next.bind(inner);
     inner.next = (value) => {
-      if (this.#roles.get(inner) === 'source' || inner.closed) return next(value);
+      if (this.#roles.get(inner) === 'source' || inner.closed) {
+        next(value);
+        return;
+      }
       // A value from a second source, as in `withLatestFrom`, may be combined with later inputs.
       if (innerCause === undefined) this.#mayHoldValue = true;
       this.#runAsCause(chooseContext(), () => next(value));

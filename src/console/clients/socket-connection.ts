@@ -167,7 +167,10 @@ export class SocketConnection {
   }
 
   #readOrThrottle(bytes: Uint8Array): void {
-    if (this.#throttledMessages.length === 0 && this.#chargeTenant()) return this.#read(bytes);
+    if (this.#throttledMessages.length === 0 && this.#chargeTenant()) {
+      this.#read(bytes);
+      return;
+    }
     this.#throttledMessages.push(bytes);
     this.#socket.pause();
   }
@@ -202,7 +205,8 @@ export class SocketConnection {
     if (this.#phase === 'ended') return;
     try {
       if (this.#caller !== undefined && (this.#deferredCount > 0 || bytes.length > shortMessageBytesMax)) {
-        return this.#defer(this.#caller, bytes);
+        this.#defer(this.#caller, bytes);
+        return;
       }
       const text = bytesToText(bytes);
       if (this.#session === undefined && text.length > helloLengthMax) {
@@ -324,12 +328,14 @@ export class SocketConnection {
   #admit(initialCaller: Caller, id: number): void {
     const { usage, guard } = this.#parts;
     if (guard.checkTenant(initialCaller.account) !== undefined) {
-      return this.end(
-        new ClusterError('unauthorized', `tenant ${initialCaller.tenant} is suspended: ask the operator`),
-      );
+      this.end(new ClusterError('unauthorized', `tenant ${initialCaller.tenant} is suspended: ask the operator`));
+      return;
     }
     const refusal = usage.findRefusal(initialCaller.principal, 'connections');
-    if (refusal !== undefined) return this.end(new ClusterError('overloaded', refusal.why));
+    if (refusal !== undefined) {
+      this.end(new ClusterError('overloaded', refusal.why));
+      return;
+    }
     this.#quotaUsage = usage.open(initialCaller.principal);
     this.#quotaUsage.add('connections', 1, heapCosts.connection + toObjectBytes(this.#request.headers));
     this.#quotaUsage.allowClosing((why) => this.#closeForHeap(why));
@@ -369,7 +375,10 @@ export class SocketConnection {
 
   #send(message: object | string): void {
     if (this.#isOutputClosed) return;
-    if (this.#countUnsentBytes() > unsentBytesMax) return this.#terminate();
+    if (this.#countUnsentBytes() > unsentBytesMax) {
+      this.#terminate();
+      return;
+    }
     this.#outbox.send(typeof message === 'string' || message instanceof Uint8Array ? message : toJson(message));
     this.updateUnsentBytes();
   }

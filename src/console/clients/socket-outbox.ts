@@ -177,7 +177,10 @@ export class SocketOutbox {
    * socket.
    */
   finish(onDrained: () => void): void {
-    if (this.#waitingLength === 0) return onDrained();
+    if (this.#waitingLength === 0) {
+      onDrained();
+      return;
+    }
     this.#onDrained = onDrained;
     for (const entry of this.#entries) if (entry.state === 'due') entry.state = 'ready';
     this.#scheduleWrites();
@@ -262,9 +265,15 @@ export class SocketOutbox {
     }
     const { text, state, fanOut: copies } = entry;
     this.#entries.delete(entry);
-    if (copies !== undefined) return this.#writeFanOut(copies);
+    if (copies !== undefined) {
+      this.#writeFanOut(copies);
+      return;
+    }
     this.#waitingLength -= text.length;
-    if (state !== 'lines' || typeof text === 'string') return this.#write(text);
+    if (state !== 'lines' || typeof text === 'string') {
+      this.#write(text);
+      return;
+    }
     for (let from = 0, end = 0; from < text.length; from = end + 1) {
       end = text.indexOf(lineFeed, from);
       this.#write(text.subarray(from, end));

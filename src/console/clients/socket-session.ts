@@ -303,16 +303,21 @@ export class SocketSession {
     const { send, sendLater, longValues, canQueueLongMessage: hasCapacity, droppedCounter: dropped } = this.#parts;
     const json =
       longValues.jsonCache.find(event, subscriptionKey) ?? longValues.write(event, subscriptionKey, id, hasCapacity);
-    if (json === noCapacity) return this.#recordGap(id, 1);
+    if (json === noCapacity) {
+      this.#recordGap(id, 1);
+      return;
+    }
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
       longValues.shortEventCache.store(event, text);
       longValues.jsonCache.store(event, subscriptionKey, text, () => toEventAffixes(id, event));
-      return send(text);
+      send(text);
+      return;
     }
     if (typeof json !== 'string') {
       json.catch(() => dropped.add(1));
-      return sendLater(json, { type: 'gap', id, count: 1 });
+      sendLater(json, { type: 'gap', id, count: 1 });
+      return;
     }
     const [before, after] = toEventAffixes(id, event);
     send(before + json + after);

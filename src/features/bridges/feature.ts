@@ -43,8 +43,12 @@ function createApi(host: FeatureHost): Bridges {
       (await load()).send(name, { topic, value, options, isKept }),
     list: async (page) => (await load()).peers.list(page),
     info: async (name) => (await load()).peers.info(name),
-    pause: async (name) => void (await (await load()).peers.command(name, 'pause')),
-    resume: async (name) => void (await (await load()).peers.command(name, 'resume')),
+    pause: async (name) => {
+      await (await load()).peers.command(name, 'pause');
+    },
+    resume: async (name) => {
+      await (await load()).peers.command(name, 'resume');
+    },
     replay: async (name) => (await load()).peers.command(name, 'replay'),
     skip: async (name) => (await load()).peers.command(name, 'skip'),
     // Registers a custom connector, the code that links a bridge to one kind of external system. The public API and its

@@ -78,7 +78,10 @@ export class Intake {
     }
     this.#file = file;
     this.#forwards = new Forwards(file.forwards);
-    if (patterns.length === 0) return this.withdraw();
+    if (patterns.length === 0) {
+      await this.withdraw();
+      return;
+    }
     const { bus, logger, name, sinkRegistry: claims } = this.#deps;
     const group = `bridge-${name}-${file.intake}`;
     this.#subscription?.update(patterns);
@@ -131,7 +134,8 @@ export class Intake {
     else headers[idHeader] = options.id;
     const event = { topic, value, headers, source: self, captures: {} };
     if (isDurable) {
-      return void (await this.#enqueue(event, { sent: options, stableId: options.id ?? this.#deps.newId() }));
+      await this.#enqueue(event, { sent: options, stableId: options.id ?? this.#deps.newId() });
+      return;
     }
     const acknowledged = this.#enqueue(event, { sent: options });
     // The wait for a receipt has its own deadline.

@@ -124,7 +124,8 @@ async function readWithoutNode(source: BridgeSource, functions: RuleFunctions): 
 export const documentKinds: Record<string, DocumentKind> = {
   bridge: {
     fields: bridgeResource,
-    check: async (document, { functions = {} }: { readonly functions?: RuleFunctions } = {}) =>
-      void (await readDocument(document, (source) => readWithoutNode(source, functions))),
+    check: async (document, { functions = {} }: { readonly functions?: RuleFunctions } = {}) => {
+      await readDocument(document, (source) => readWithoutNode(source, functions));
+    },
   },
 };

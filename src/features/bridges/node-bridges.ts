@@ -61,8 +61,12 @@ export class NodeBridges {
       {
         list: (page) => peers.list(page),
         info: (name) => peers.info(name),
-        pause: async (name) => void (await peers.command(name, 'pause')),
-        resume: async (name) => void (await peers.command(name, 'resume')),
+        pause: async (name) => {
+          await peers.command(name, 'pause');
+        },
+        resume: async (name) => {
+          await peers.command(name, 'resume');
+        },
         replay: (name) => peers.command(name, 'replay'),
         skip: (name) => peers.command(name, 'skip'),
       },

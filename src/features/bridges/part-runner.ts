@@ -322,7 +322,10 @@ export class PartRunner {
     const { clock, nodeHealth: concerns, name } = this.#deps;
     if (this.#findWriteError() === undefined) this.#lastHealthyMs = clock.now();
     const writeError = this.lastingWriteError;
-    if (writeError === undefined || !this.#hasUnfinishedMessages) return this.#clearWarning?.();
+    if (writeError === undefined || !this.#hasUnfinishedMessages) {
+      this.#clearWarning?.();
+      return;
+    }
     this.#clearWarning = concerns.raise({
       check: 'bridge',
       kind: 'stopped',

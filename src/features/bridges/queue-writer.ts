@@ -103,7 +103,10 @@ export class QueueWriter {
   #updateDiskWarning(refusals: readonly ClusterError[]): void {
     const { nodeHealth: concerns, name } = this.#deps;
     const diskError = refusals.find(({ code }) => code === 'disk-full' || code === 'disk-failed');
-    if (diskError === undefined || this.#isStopped) return this.#clearWarning?.();
+    if (diskError === undefined || this.#isStopped) {
+      this.#clearWarning?.();
+      return;
+    }
     this.#clearWarning = concerns.raise({
       check: 'bridge',
       kind: 'stopped',

@@ -120,7 +120,10 @@ export class RunningBridge {
       Array.from({ length: partCount }, (_, part) => this.#reconcilePart(part)),
     );
     const failed = [...created, ...reconciled].find((result) => result.status === 'rejected');
-    if (failed === undefined || this.#isStopped) return this.#clearWarning?.();
+    if (failed === undefined || this.#isStopped) {
+      this.#clearWarning?.();
+      return;
+    }
     this.#clearWarning = concerns.raise({
       check: 'bridge',
       kind: 'stopped',

@@ -290,7 +290,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const { clock } = this.#deps.context;
     // `majorityMs` is the wall time on which most nodes agree.
     const leftMs = untilMs - majorityMs(clock);
-    if (leftMs <= 0) return this.close(codes.connectTime, 'its login has expired');
+    if (leftMs <= 0) {
+      this.close(codes.connectTime, 'its login has expired');
+      return;
+    }
     // The wall clock can jump, so check it again at least every hour.
     this.#cancelExpiry = clock.setTimer(after(clock.now(), Math.min(leftMs, 3_600_000)), () => this.#expireAt(untilMs));
   }

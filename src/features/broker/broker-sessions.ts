@@ -166,7 +166,10 @@ export class BrokerSessions {
     // slot fetches this node's connections (`connectionsOf`) and disconnects those that it has not recorded, and it has
     // just declined to record this one.
     connection.entryOrNotices = [];
-    if (connection.isAbandoned || !this.#mayWait) return this.#onOpened(connection, done(codes.unavailable), onOpened);
+    if (connection.isAbandoned || !this.#mayWait) {
+      this.#onOpened(connection, done(codes.unavailable), onOpened);
+      return;
+    }
     this.#byId.delete(openCommand.connection.id);
     this.#bySlot[cluster.slotOf(openCommand.clientId)]?.delete(openCommand);
     connection.openCommand = { ...openCommand, connection: { ...openCommand.connection, id: cluster.nextId() } };
@@ -315,7 +318,10 @@ export class BrokerSessions {
     const hasFilters = response.kind === 'opened' && response.subscriptions.length > 0;
     const batch =
       hasFilters && this.#mayWait && !connection.isAbandoned ? this.#deps.cluster.batches.join() : undefined;
-    if (batch === undefined) return this.#awaitWill(connection, response, onOpened);
+    if (batch === undefined) {
+      this.#awaitWill(connection, response, onOpened);
+      return;
+    }
     const endWait = (): void => {
       if (this.#waits.get(id) !== endWait) return;
       this.#waits.delete(id);
@@ -334,8 +340,14 @@ export class BrokerSessions {
       clientId,
       connection: { id },
     } = connection.openCommand;
-    if (response.kind !== 'opened' || connection.isAbandoned) return this.#awaitFilters(connection, response, onOpened);
-    if (response.isSettled === true && this.#mayWait) return this.#awaitRejoin(connection, response, onOpened);
+    if (response.kind !== 'opened' || connection.isAbandoned) {
+      this.#awaitFilters(connection, response, onOpened);
+      return;
+    }
+    if (response.isSettled === true && this.#mayWait) {
+      this.#awaitRejoin(connection, response, onOpened);
+      return;
+    }
     const endWait = this.#deps.cluster.wills.wait(clientId, (isDone) => {
       this.#waits.delete(id);
       // A stopping broker cannot wait, so the client must try another one.
@@ -385,7 +397,10 @@ export class BrokerSessions {
       this.#waits.delete(openCommand.connection.id);
       this.#onOpened(connection, response, onOpened, entry);
     };
-    if (!this.#mayWait || connection.isAbandoned) return finish();
+    if (!this.#mayWait || connection.isAbandoned) {
+      finish();
+      return;
+    }
     const endWait = this.#deps.busRoutes.resume(
       response.subscriptions,
       (subscription) => entry.restore(subscription),

@@ -143,7 +143,10 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   onClosed(): void {
-    if (this.#buffering?.hasBacklog !== true) return this.#end();
+    if (this.#buffering?.hasBacklog !== true) {
+      this.#end();
+      return;
+    }
     this.onHangUp();
     this.#buffering.finish(() => this.#end());
   }
@@ -198,7 +201,10 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #authenticate(connect: ConnectPacket, attempt: ConnectAttempt): void {
-    if (this.#connection.closed) return this.#leaveLoginQueue();
+    if (this.#connection.closed) {
+      this.#leaveLoginQueue();
+      return;
+    }
     if (connect.properties.authMethod !== undefined) {
       this.#exchangeAuth(connect, attempt, connect.properties.authMethod);
       return;
@@ -252,7 +258,10 @@ export class ClientHandshake implements PacketHandlers {
     const connect = this.#mount?.mountWill(original) ?? original;
     const permissions = admission.kind === 'admitted' ? admission.asked : undefined;
     const willAuthorization = connect.will && permissions?.preparePublish(connect.will);
-    if (willAuthorization === undefined) return this.#admitOrRefuse(connect, admission, authProperties);
+    if (willAuthorization === undefined) {
+      this.#admitOrRefuse(connect, admission, authProperties);
+      return;
+    }
     void willAuthorization.then((hasResponded) =>
       this.#admitOrRefuse(connect, hasResponded ? admission : unavailable, authProperties),
     );
@@ -262,7 +271,10 @@ export class ClientHandshake implements PacketHandlers {
   #admitOrRefuse(connect: ConnectPacket, admission: Verdict, authProperties: Properties): void {
     // The connection may have closed during authentication. It must then not take over the session of a connected
     // client.
-    if (this.#connection.closed) return this.#leaveLoginQueue();
+    if (this.#connection.closed) {
+      this.#leaveLoginQueue();
+      return;
+    }
     if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
     else if (claimsForeignTenant(connect, this.#clientId, admission)) {
       this.#refuse(connect, codes.clientIdInvalid, 'its client id or its user has a name that only tenants get');
@@ -298,10 +310,14 @@ export class ClientHandshake implements PacketHandlers {
     // This may end the previous connection synchronously, so the map is checked again below.
     if (previous !== undefined) previous.#buffering?.flushForReconnect();
     if (previous === undefined || !this.#closedWithBacklog.has(key)) {
-      return this.#admit(connect, admitted, authProperties);
+      this.#admit(connect, admitted, authProperties);
+      return;
     }
     const admitLater = (): void => {
-      if (this.#connection.closed) return this.#leaveLoginQueue();
+      if (this.#connection.closed) {
+        this.#leaveLoginQueue();
+        return;
+      }
       (previous.#buffering ?? previous.#connection).dropBacklog();
       this.#admit(connect, admitted, authProperties);
     };

@@ -179,7 +179,9 @@ function createListenerKind(
     stage: 'listener',
     // Check without environment variables. The node that validates a document may not be one that runs it, and so may
     // not have the variables that it refers to.
-    check: async (document) => void (await toPlan(document)),
+    check: async (document) => {
+      await toPlan(document);
+    },
     start: async (initialDocument) => {
       let plan = await toPlan(initialDocument, process.env);
       let close = await plan.open();

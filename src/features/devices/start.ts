@@ -224,7 +224,10 @@ function followRevocations(node: FeatureHost, { host: { localDevices, overlaps }
     holders: new Holders(node),
     onMissed: ({ name, reason, atMs, overlap }) => {
       // An `overlap` is a secret rotation. It revokes nothing now, but only when the old secret expires.
-      if (overlap !== undefined) return overlaps.add(overlap);
+      if (overlap !== undefined) {
+        overlaps.add(overlap);
+        return;
+      }
       // The change happened some time ago, and the device may have reconnected with its new secret since. So keep its
       // stored MQTT session, which may hold acknowledged messages, and pass on the real time of the change.
       const late = { atMs, isCheckedHere: false };
@@ -261,7 +264,10 @@ function serveHolder(node: FeatureHost, devices: NodeDevices, revocationLog: End
       revoke: ({ name, reason, atMs, overlap }) => {
         if (atMs !== undefined) revocationLog.add({ name, reason, atMs, ...(overlap && { overlap }) });
         // A secret rotation revokes nothing now, but only when the old secret expires.
-        if (overlap !== undefined) return host.overlaps.add(overlap);
+        if (overlap !== undefined) {
+          host.overlaps.add(overlap);
+          return;
+        }
         // The application on this node may have set the secret from within its `authenticate` hook. The login that this
         // hook is checking must then not be revoked.
         const isByProgram = reason === 'has a new secret' && secretPutsOf(node).has(name);

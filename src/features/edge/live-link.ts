@@ -191,7 +191,10 @@ export class LiveLink {
     if (headers === undefined || this.#parts.principal?.allows('receive', event) === false) return;
     const { hasCapacity, send, isInOutbox } = this.#parts;
     if (isInOutbox?.(topic) === true) return;
-    if (!hasCapacity()) return this.#droppedCounter.add(1);
+    if (!hasCapacity()) {
+      this.#droppedCounter.add(1);
+      return;
+    }
     send(withPackedPart(this.#toMessage(topic, value, headers), value, SharedEvent.findPacked(event)));
   }
 
@@ -235,7 +238,8 @@ export class LiveLink {
     // With a prefix, an event has another topic on each side, so a rule that gets it here may not have got it there.
     this.#commonRules.receiveUpdate(this.#prefix === '' ? event.rules : event.rules && []);
     if (event.outbox !== undefined && outboxReceiver !== undefined) {
-      return outboxReceiver.receive(event.outbox, event, () => this.#admit(event));
+      outboxReceiver.receive(event.outbox, event, () => this.#admit(event));
+      return;
     }
     try {
       const { topic, value, options } = this.#admit(event);
@@ -290,7 +294,8 @@ export class LiveLink {
         // The encoded bytes belong to the original value, so they must not be sent with the adapted one.
         const optionsWithoutEncoding = { ...options, [packedOption]: undefined };
         const { value, headers } = await bus.request(event.topic, adaptedValue, optionsWithoutEncoding);
-        return send({ kind: 'answer', id, value: adaptResponse(value), headers });
+        send({ kind: 'answer', id, value: adaptResponse(value), headers });
+        return;
       }
       const response = await bus.request(event.topic, event.value, options);
       const { value, headers } = response;

@@ -252,7 +252,8 @@ export class HubCache {
     const hasEnded = (): boolean => entry.abortController.signal.aborted;
     while (entry.seal !== undefined && !hasEnded() && clock.now() - entry.usedAtMs <= partTimeoutMs) {
       try {
-        return await this.#transfer(entry, entry.seal);
+        await this.#transfer(entry, entry.seal);
+        return;
       } catch (error) {
         if (hasEnded()) return;
         if (isRetryable(error)) {

@@ -43,7 +43,9 @@ export function createHistoryClient(node: HostNode): History {
       const options = chooseTarget(signal);
       for await (const { items } of follow(node.rpc, wires.read, input, options)) yield* items;
     },
-    write: async (points) => void (await call(wires.write, { points })),
+    write: async (points) => {
+      await call(wires.write, { points });
+    },
     remove: (device) => call(wires.remove, { device }),
     removeRange: async (range) => call(wires.removeRange, ...splitSignal(range), compactTimeoutMs),
     move: async (move) => call(wires.move, ...splitSignal(move), compactTimeoutMs),

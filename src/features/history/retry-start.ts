@@ -33,7 +33,8 @@ export function retryStart(node: HostNode, run: () => Promise<unknown>): Retried
     const message = `the history does not record: ${withoutCode(errorText(error))}`;
     const isExpected = attempt <= quietAttempts && (isTransient(error) || readField(error, 'code') === 'conflict');
     if (isExpected || stopping.cancelled || message === reportedMessage) {
-      return logger.debug('the start of the history has failed', { tries: attempt - 1, error });
+      logger.debug('the start of the history has failed', { tries: attempt - 1, error });
+      return;
     }
     reportedMessage = message;
     logger.error(message, { error });

@@ -32,7 +32,8 @@ export function watchOrphanedInbox(host: FeatureHost): void {
       !leadsRecordingInbox() ||
       compactors.some(({ id }) => id === nodeHistoryName || id === `part-0.${nodeHistoryName}`)
     ) {
-      return clearWarning?.();
+      clearWarning?.();
+      return;
     }
     clearWarning = healthOf(host).raise({
       kind: 'stopped',

@@ -128,7 +128,10 @@ export class JobStore {
   /** Sets or clears the marker `paused`. After a pause has resolved, no worker gets another run. */
   async setPaused(isPaused: boolean): Promise<void> {
     const { registry, calls } = this.#deps;
-    if (!isPaused) return registry.delete(this.paths.paused);
+    if (!isPaused) {
+      await registry.delete(this.paths.paused);
+      return;
+    }
     calls.requireControls('pause a job');
     const revision = await registry.put(this.paths.paused, '');
     if (await this.#checkMoved()) await this.stream.catchUp(revision);

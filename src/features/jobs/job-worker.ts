@@ -297,7 +297,10 @@ export class JobWorker {
    */
   #syncStream(session: RegistrySession): void {
     this.#syncClaims();
-    if (this.#streamClaims?.session === session) return this.#streamClaims.refresh();
+    if (this.#streamClaims?.session === session) {
+      this.#streamClaims.refresh();
+      return;
+    }
     const job = this.#job;
     this.#streamClaims = new StreamClaims(job, session, {
       begin: (grant, isNeeded) => this.#startAttempt(grant, isNeeded),

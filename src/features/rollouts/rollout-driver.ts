@@ -177,7 +177,10 @@ export class RolloutDriver {
 
   step(): void {
     const { machine } = this;
-    if (this.tenantPhase !== undefined) return machine.onSuspended();
+    if (this.tenantPhase !== undefined) {
+      machine.onSuspended();
+      return;
+    }
     if (machine.head.state === 'running' && machine.fileError !== undefined) void this.#checkFile();
     for (const row of machine.step()) void this.#checkDevice(row);
     this.#contact.pruneSubscriptions();

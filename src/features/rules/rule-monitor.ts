@@ -197,7 +197,8 @@ export class RuleMonitor {
     if (missing !== undefined) {
       this.recordMissingField(missing);
       this.recordUnknownResult();
-      return this.recordOutcome('filtered', message);
+      this.recordOutcome('filtered', message);
+      return;
     }
     this.counters.in += 1;
     this.counters.failed += 1;
@@ -309,7 +310,8 @@ export class RuleMonitor {
     const missing = findMissingField(error);
     if (missing !== undefined) {
       this.recordUnknownResult();
-      return this.recordMissingField(missing);
+      this.recordMissingField(missing);
+      return;
     }
     this.counters.actionsFailed += 1;
     // A nested step wraps the error to prepend its path.

@@ -76,7 +76,10 @@ export class RuleSink {
   async use({ name, from, role }: CompiledRule, roles: readonly SinkRole[]): Promise<void> {
     // A scheduled rule receives no events. It is still registered if it has roles, because other nodes must hold its
     // replicas.
-    if (from.length === 0 && roles.length === 0) return this.stop('ended');
+    if (from.length === 0 && roles.length === 0) {
+      await this.stop('ended');
+      return;
+    }
     const filter = from.length === 0 ? undefined : createSubscriptionFilter(from);
     const take = (delivered: SinkEvent, isOwn?: boolean): Promise<void> | undefined => {
       // The topic does not match if the sender does not know this version yet.

@@ -68,7 +68,10 @@ export class SharedOwner {
   }
 
   #tick(): void {
-    if (this.#isStopping && this.#slots.size === 0) return this.#ticker.stop();
+    if (this.#isStopping && this.#slots.size === 0) {
+      this.#ticker.stop();
+      return;
+    }
     for (const slot of this.#role.owned()) {
       if (this.#slots.get(slot)?.isIdle === true) continue;
       // An owned slot that is not being served may be in a handover, which waits for its long polls to complete.

@@ -187,7 +187,10 @@ function consume(
     try {
       while (session.isOpen && running.size < session.capacity) {
         const next = await events.next();
-        if (next.done === true) return session.drain();
+        if (next.done === true) {
+          session.drain();
+          return;
+        }
         const handled: Promise<void> = handle(next.value).finally(() => {
           running.delete(handled);
           void read();

@@ -275,7 +275,10 @@ export class WorkerSession {
    */
   handOver(): void {
     const { resume, service, group } = this.#request;
-    if (resume === undefined || (service ?? group) === undefined) return this.drain();
+    if (resume === undefined || (service ?? group) === undefined) {
+      this.drain();
+      return;
+    }
     this.#lastNumberToSend = Math.min(this.#lastNumberToSend, this.#offerCount);
     this.#wake?.();
   }
@@ -379,7 +382,10 @@ export class WorkerSession {
   #disconnect(closeInMs = reconnectMs): void {
     const { clock } = this.#parts;
     this.#send = undefined;
-    if (this.#request.resume === undefined) return this.close();
+    if (this.#request.resume === undefined) {
+      this.close();
+      return;
+    }
     this.#isPaused = true;
     this.#cancelClose?.();
     if (this.#isSending) this.#cancelClose = clock.setTimer(after(clock.now(), closeInMs), () => this.close());
@@ -413,7 +419,8 @@ export class WorkerSession {
       while (isDue()) {
         if (send(text)) {
           this.#waiting.delete(task);
-          return this.#startOrRenewLease(task);
+          this.#startOrRenewLease(task);
+          return;
         }
         if (clock.now() < untilMs) await sleep(clock, slowClientPauseMs);
         else this.close(new ClusterError('deadline-exceeded', 'the worker does not read its tasks'));

@@ -43,7 +43,10 @@ export async function drain(node: HostNode, { waitMs }: DrainRequest, signal?: A
       await awaitTurn(
         node,
         waitMs,
-        (isNext) => void (isNext ? announcements.add(token) : announcements.delete(token)),
+        (isNext) => {
+          if (isNext) announcements.add(token);
+          else announcements.delete(token);
+        },
         signal,
       );
     }

@@ -11,7 +11,10 @@ export const secrets = defineFeature({
     const keys = dataKeysOf(host);
     const [key] = keys.ids;
     // Without a key, the node may store plain text from now on.
-    if (key === undefined) return storeInitialKey(host, undefined);
+    if (key === undefined) {
+      storeInitialKey(host, undefined);
+      return;
+    }
     const agreement = new KeyAgreement(host, keys.ids);
     keys.keyChoice = agreement;
     const converter = new SecretConverter(host, { keys, agreement, currentKeyId: key });

@@ -257,7 +257,10 @@ export class SecretConverter {
     this.#lastRoundNeededOperator = needsOperator;
     if (obstacle === undefined) this.#isKnownEncrypted = this.#parts.keys.ids.length === 1;
     this.#updateInitialKey();
-    if (obstacle === undefined || isQuiet) return this.#clearWarning?.();
+    if (obstacle === undefined || isQuiet) {
+      this.#clearWarning?.();
+      return;
+    }
     const [message, defaultRemedy] = obstacle;
     const remedy =
       defaultRemedy === waitRemedy && this.#parts.keys.ids.length === 1

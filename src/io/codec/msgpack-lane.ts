@@ -134,9 +134,15 @@ export class SharedEncoder implements LaneEncoder {
 
   encodeInto(value: unknown, writer: ByteWriter): void {
     const cached = this.#packLargeValue(value);
-    if (cached !== undefined) return writePacked(cached, writer);
+    if (cached !== undefined) {
+      writePacked(cached, writer);
+      return;
+    }
     if (this.#tryFastPaths(value, writer)) return;
-    if (!isByteArray(value)) return this.#packInto(value, writer);
+    if (!isByteArray(value)) {
+      this.#packInto(value, writer);
+      return;
+    }
     writeByteArray(value, writer);
     this.needed = 0;
   }
@@ -157,7 +163,10 @@ export class SharedEncoder implements LaneEncoder {
   /** Writes a value that fits no shape and no known records. */
   #packInto(value: unknown, writer: ByteWriter): void {
     const data = this.#toCheckedData(value);
-    if (this.#isWide) return writer.bytes(this.#packSelfContained(data));
+    if (this.#isWide) {
+      writer.bytes(this.#packSelfContained(data));
+      return;
+    }
     packInto(this.#packr, data, sharedByte, writer);
     this.needed = this.#definitions.length;
   }

@@ -219,7 +219,10 @@ function readAll(response: http.IncomingMessage, bytesMax: number): Promise<Uint
     let size = 0;
     const fail = (): void =>
       reject(response.errored ?? new Error('the connection has closed before the end of the answer'));
-    if (response.destroyed) return fail();
+    if (response.destroyed) {
+      fail();
+      return;
+    }
     response.on('data', (chunk: Uint8Array) => {
       size += chunk.length;
       if (size > bytesMax) response.destroy(tooLarge(bytesMax));

@@ -50,7 +50,10 @@ export class Latency {
   record(durationMs: number, count = 1): void {
     const histogram = (this.#histogram ??= this.#createHistogram());
     const seconds = durationMs / 1000;
-    if (histogram.observeMany !== undefined) return histogram.observeMany(seconds, count);
+    if (histogram.observeMany !== undefined) {
+      histogram.observeMany(seconds, count);
+      return;
+    }
     // A program's own histogram has no `observeMany`.
     for (let left = count; left > 0; left -= 1) histogram.observe(seconds);
   }

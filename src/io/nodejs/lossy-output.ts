@@ -41,7 +41,10 @@ export class LossyOutput {
     if (bytes.length === 0) return;
     // A burst can fill the queue before the timer has had a chance to fire.
     if (this.#queuedBytes >= outputBytesMax) this.flush();
-    if (this.#queuedBytes >= outputBytesMax) return this.#drop(bytes, 'its reader is too slow');
+    if (this.#queuedBytes >= outputBytesMax) {
+      this.#drop(bytes, 'its reader is too slow');
+      return;
+    }
     this.#queue.push(bytes);
     this.#queuedBytes += bytes.length;
     this.flush();

@@ -44,7 +44,9 @@ export class NodeFiles implements Files {
 
   makeFolder(path: string): Promise<void> {
     const diskPath = this.#path(path);
-    return withFileErrors(diskPath, async () => void (await mkdir(diskPath, { recursive: true, mode: directoryMode })));
+    return withFileErrors(diskPath, async () => {
+      await mkdir(diskPath, { recursive: true, mode: directoryMode });
+    });
   }
 
   rename(from: string, to: string): Promise<void> {

@@ -105,7 +105,10 @@ export class RepeatLimitLogger implements Logger {
 
   #printOrCount(entry: LogEntry): void {
     // The errors of a server are limited for each method already, and a summary would hide which methods fail.
-    if (entry.fields['blame'] === 'server') return this.#print(entry);
+    if (entry.fields['blame'] === 'server') {
+      this.#print(entry);
+      return;
+    }
     // Beyond `messagesMax`, all further messages share the empty key.
     const key = this.#repeatStates.has(entry.text) || this.#repeatStates.size < messagesMax ? entry.text : '';
     let state = this.#repeatStates.get(key);

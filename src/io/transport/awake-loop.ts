@@ -57,7 +57,10 @@ export class AwakeLoop {
   readonly #onTurn = (): void => {
     this.#isScheduled = false;
     if (this.#until === undefined) return;
-    if (this.#clock.now() < this.#until) return this.#scheduleTurn();
+    if (this.#clock.now() < this.#until) {
+      this.#scheduleTurn();
+      return;
+    }
     this.#until = undefined;
     this.#sendsToSkip = this.#nextSkipCount;
     this.#nextSkipCount = Math.min(this.#nextSkipCount * 2, skipMax);

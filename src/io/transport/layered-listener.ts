@@ -130,7 +130,10 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       const layer = this.#options.layers[index];
       if (layer === undefined) this.#endHandshake(socket);
       if (socket.destroyed) return;
-      if (layer === undefined) return accept(this.#wrap(incoming, socket));
+      if (layer === undefined) {
+        accept(this.#wrap(incoming, socket));
+        return;
+      }
       const pass = (next: IncomingStream): void => {
         // After a PROXY header, count the connection against the client's address instead of the load balancer's.
         if (next.remote === incoming.remote || admit(next.remote)) runLayer(index + 1, next);
@@ -179,7 +182,10 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
  * would not arrive anyway.
  */
 function abort(stream: Duplex, clock: Clock): void {
-  if (!('encrypted' in stream) || stream.writableLength > 0) return void stream.destroy();
+  if (!('encrypted' in stream) || stream.writableLength > 0) {
+    stream.destroy();
+    return;
+  }
   stream.end();
   clock.setTimer(after(clock.now(), closeNotifyMs), () => stream.destroy());
 }

@@ -72,7 +72,10 @@ export class ReadTimeSlice {
 
   /** Runs other work of a connection now if the slice has time left, and otherwise queues it like `readLater`. */
   runSoon(work: () => void): void {
-    if (!this.mayRead()) return this.readLater(work);
+    if (!this.mayRead()) {
+      this.readLater(work);
+      return;
+    }
     work();
     // This counts the time of the work against the slice.
     this.mayReadMore();

@@ -54,7 +54,10 @@ class SerialLine implements Connection {
   }
 
   listen(handlers: ConnectionHandlers): void {
-    if (this.#isClosed) return handlers.onClosed(this.#closeReason ?? 'failed');
+    if (this.#isClosed) {
+      handlers.onClosed(this.#closeReason ?? 'failed');
+      return;
+    }
     this.#handlers = handlers;
     this.#port.on('data', (bytes: Buffer) => {
       if (!this.#isClosed) handlers.onBytes(bytes);

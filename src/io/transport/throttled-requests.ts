@@ -63,7 +63,9 @@ class ParserFeed {
     // The HTTP server has just added its `data` listener, which feeds the parser. Replace it, and call it from here.
     const parse = stream.listeners('data').at(-1);
     assert(parse !== undefined, 'the HTTP server reads its new connection');
-    this.#parse = (bytes) => void Reflect.apply(parse, stream, [bytes]);
+    this.#parse = (bytes) => {
+      Reflect.apply(parse, stream, [bytes]);
+    };
     // Adding a `data` listener also disables the fast path from the socket directly to the parser.
     stream.removeAllListeners('data').on('data', this.#onBytes).on('close', this.#detach);
     reads.add(stream);

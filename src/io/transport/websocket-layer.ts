@@ -67,7 +67,10 @@ export function createWebSocketUpgrade(
   });
   http.on('upgrade', (request, stream, head) => {
     const error = findUpgradeError(request, options);
-    if (error !== undefined) return refuse(stream, '403 Forbidden', error);
+    if (error !== undefined) {
+      refuse(stream, '403 Forbidden', error);
+      return;
+    }
     upgrades.handleUpgrade(request, stream, head, (socket) => {
       limitFrames(socket, reading);
       respondToPings(socket);

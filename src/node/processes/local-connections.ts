@@ -40,7 +40,12 @@ export class LocalConnections implements Connections {
       // This process holds the port, so an existing file was left by a killed process.
       rmSync(path, { force: true });
       const unix = await this.#tcp.listen({ host: path, port: 0 }, accept);
-      return { local: server.local, close: async () => void (await Promise.all([unix.close(), server.close()])) };
+      return {
+        local: server.local,
+        close: async () => {
+          await Promise.all([unix.close(), server.close()]);
+        },
+      };
     } catch (error) {
       this.#logger.warn('the processes of this machine use TCP, because a Unix socket could not be opened', {
         path,

@@ -41,7 +41,10 @@ export class NodeLogger implements Logger {
   }
 
   #writeProblem(level: 'error' | 'warn', text: string, fields: LogFields = {}): void {
-    if (!isExpectedAtStop(fields)) return this.#write(level, text, fields);
+    if (!isExpectedAtStop(fields)) {
+      this.#write(level, text, fields);
+      return;
+    }
     // `entries` omits the symbol, which the logger of a program might print.
     this.#write(this.isStopping ? 'info' : level, text, Object.fromEntries(Object.entries(fields)));
   }

@@ -92,7 +92,10 @@ export class CpuWatch {
     if (this.#stopRequested.cancelled) return;
     const now = this.#clock.now();
     const durationMs = now - startedAt;
-    if (durationMs < measurementMs) return this.#probe(startedAt, waitedMs);
+    if (durationMs < measurementMs) {
+      this.#probe(startedAt, waitedMs);
+      return;
+    }
     const share = Math.min(1, waitedMs / durationMs);
     if (share >= waitingShareMin) this.#probe(now, 0);
     this.#onMeasured({ waitingShare: share >= waitingShareMin ? share : 0, durationMs });

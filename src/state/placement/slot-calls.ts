@@ -86,7 +86,10 @@ export class SlotCalls {
       if (call.isOver) continue;
       const now = clock.now();
       const mayRun = !this.#draining.has(slot) && machine.isServing(slot, now);
-      if (mayRun && !this.#takeBudget(call)) return this.#postpone(slot, held, index);
+      if (mayRun && !this.#takeBudget(call)) {
+        this.#postpone(slot, held, index);
+        return;
+      }
       this.serve(slot, call, now);
     }
   }

@@ -89,7 +89,10 @@ export class StarvedPeers {
   }
 
   #set(name: string, starvation: Starvation | undefined, hasRow: boolean): void {
-    if (starvation === undefined) return void this.#peers.delete(name);
+    if (starvation === undefined) {
+      this.#peers.delete(name);
+      return;
+    }
     const seenAtMs = this.#clock.now();
     const sinceMs = hasRow ? Number.NEGATIVE_INFINITY : (this.#peers.get(name)?.sinceMs ?? seenAtMs);
     this.#peers.set(name, { starvation, hasRow, sinceMs, seenAtMs });

@@ -23,7 +23,10 @@ export async function startUnlessRenamed(host: Host, server: RegistryServer): Pr
     if (server.voter !== undefined) rememberNode(host);
   };
   const formerName = findFormerName(host);
-  if (formerName === undefined) return start();
+  if (formerName === undefined) {
+    await start();
+    return;
+  }
   const clearWaiting = reportWaiting(host, formerName);
   awaitOtherVoters(host, () => {
     start().then(clearWaiting, (error: unknown) => {

@@ -113,9 +113,13 @@ function reportState(host: RegistryHost, current: RegistryState): void {
   if (current !== 'lost') return;
   // When all voters stop together, the majority is gone before the last node has finished stopping, so this loss is
   // expected.
-  if (host.stopRequested.cancelled) return logger.info('the session with the registry has ended while this node stops');
+  if (host.stopRequested.cancelled) {
+    logger.info('the session with the registry has ended while this node stops');
+    return;
+  }
   if (host.options.registry.onLost !== 'stop') {
-    return logger.warn('the session with the registry is lost, with its locks: the node waits for the registry');
+    logger.warn('the session with the registry is lost, with its locks: the node waits for the registry');
+    return;
   }
   const reason = "the session with the registry was lost, and onLost is 'stop'";
   logger.error(`this node stops: ${reason}`, { node: host.name });

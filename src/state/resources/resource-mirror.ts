@@ -145,7 +145,10 @@ export class ResourceMirror {
   }
 
   #onWatchError(error: ClusterError): void {
-    if (error.code !== 'not-found') return this.#fail(error);
+    if (error.code !== 'not-found') {
+      this.#fail(error);
+      return;
+    }
     const now = this.#deps.clock.now();
     this.#votersMissingSince ??= now;
     if (now - this.#votersMissingSince < votersStartMs) this.#error = explainMissingRegistry(error);

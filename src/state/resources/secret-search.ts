@@ -29,7 +29,10 @@ export function createSecretSearch({ keys, clock, show }: SearchDeps): (resource
       if (seen.has(resource) || !maybeSecret.test(source)) continue;
       seen.add(resource);
       // If hiding the secrets changes the YAML, it has some.
-      if (secretFile.test(source) || (await show(resource)) !== source) return keys.warnOfPlainText();
+      if (secretFile.test(source) || (await show(resource)) !== source) {
+        keys.warnOfPlainText();
+        return;
+      }
       await pause();
     }
   };

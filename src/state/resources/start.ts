@@ -131,7 +131,9 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   serve({ node, runner, mirror }, editor, checkerDeps, new NodeTenants(tenantDeps, digest));
   // Stop before any feature does, instead of in `close`. Rules and listeners use features that started after this one,
   // and those would otherwise stop first.
-  parts.onStop('resources', async () => void (await Promise.all([runner.stop(), mirror.stop()])));
+  parts.onStop('resources', async () => {
+    await Promise.all([runner.stop(), mirror.stop()]);
+  });
   return {
     commands: { ...createCommands(node, editor), define },
     setPassword: (change) => editor.setPassword(change),

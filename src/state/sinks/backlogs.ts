@@ -210,8 +210,12 @@ export class Backlogs {
     // normally.
     if (!streams.has(stream)) {
       // `newest` has the latest registry entry of each existing sink.
-      if (list.newest.has(id)) return this.open(id);
-      return this.#write(id, undefined, list.revisionOf(backlogPath(id)));
+      if (list.newest.has(id)) {
+        this.open(id);
+        return;
+      }
+      await this.#write(id, undefined, list.revisionOf(backlogPath(id)));
+      return;
     }
     if (!streams.isLeader(stream)) return;
     const drain = this.#drains.get(id) ?? {

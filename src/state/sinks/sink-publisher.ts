@@ -232,7 +232,10 @@ export class SinkPublisher {
       return { groups: found.groups, subscriptions: found.subscriptions, later };
     });
     this.#enqueue(fanOut, collector);
-    if (!(busResult instanceof Promise)) return collector.recordBusResult(busResult, false);
+    if (!(busResult instanceof Promise)) {
+      collector.recordBusResult(busResult, false);
+      return;
+    }
     busResult.then(
       (confirmation) => collector.recordBusResult(confirmation, options.level === 'handled'),
       (error: unknown) => collector.recordBusError(error),

@@ -278,7 +278,10 @@ export class SinkQueue {
     // Only reports count against the limits of the queue. An infinite deadline marks an output.
     if (delivery.untilMs !== Infinity) {
       const overloadError = this.#findOverloadError();
-      if (overloadError !== undefined) return delivery.done(overloadError);
+      if (overloadError !== undefined) {
+        delivery.done(overloadError);
+        return;
+      }
       if (scheduling.kind !== 'operator') scheduling.waiting.count += 1;
     }
     this.#deliveries.add(delivery);
@@ -435,7 +438,10 @@ export class SinkQueue {
     const { clock, diagnose: explain } = this.#deps;
     const nowMs = clock.now();
     if (nowMs - this.#quotaRejectedAtMs >= pauseMsMax) this.#releaseSenders();
-    if (this.#deliveries.size === 0) return this.#tickIdle(nowMs);
+    if (this.#deliveries.size === 0) {
+      this.#tickIdle(nowMs);
+      return;
+    }
     this.#lastNonEmptyMs = nowMs;
     if (nowMs - (this.#stuckSinceMs ??= nowMs) >= warnAfterMs) this.#raiseWarning(explain());
     this.#checkSample(nowMs);

@@ -85,7 +85,10 @@ export class ForeignSinks {
     const location = this.#directory.find(name);
     const claimed = this.#claims.get(name);
     // A stream stays a sink while its leader does not announce it (`present` is false), as when it is offline.
-    if (location?.present === false) return claimed && this.#queryLeader(name, location);
+    if (location?.present === false) {
+      if (claimed) this.#queryLeader(name, location);
+      return;
+    }
     if (this.#missingAtLeader.delete(name) && location === undefined) {
       const text =
         'reports wait for a stream no more, because its leader is back without it: if nobody has removed it, give that node its data directory again';

@@ -670,7 +670,10 @@ export class NodeStreams implements Streams {
     // merged later. A partition never is: an empty one would make the results of the whole stream incomplete.
     const mustWait = defaultReplicas !== undefined || requested.strict === true || requested.partition !== undefined;
     if (possibleHolder !== undefined && mustWait) throw createNotServedError(name, possibleHolder);
-    if (requested.partitions !== undefined) return this.partitions.createFirst(name, requested, requested.partitions);
+    if (requested.partitions !== undefined) {
+      await this.partitions.createFirst(name, requested, requested.partitions);
+      return;
+    }
     const definition = resolveReplication(requested, { defaultReplicas });
     const leader = this.#chooseLeader(name, definition);
     if (leader === undefined) {

@@ -117,7 +117,10 @@ export class ReplicatedScheduler {
 
   #publishDue(): void {
     const role = this.#role;
-    if (role?.isServing(0) !== true) return this.#setAlarm(retryMs);
+    if (role?.isServing(0) !== true) {
+      this.#setAlarm(retryMs);
+      return;
+    }
     const nowMs = dueNowMs(this.#parts.clock);
     for (let key = this.#dueQueue.take(nowMs); key !== undefined; key = this.#dueQueue.take(nowMs)) {
       void this.#publish(role, key);

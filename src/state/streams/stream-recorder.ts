@@ -266,7 +266,8 @@ export class StreamRecorder {
       const missedMs = this.#missedSinceMs;
       // A full stream that already has its gap record gets no second one, so only schedule the next attempt.
       if (isFull && this.#gapWhileFull !== undefined && missedMs !== undefined) {
-        return this.#handleWriteFailure(missedMs);
+        this.#handleWriteFailure(missedMs);
+        return;
       }
       this.#gapWhileFull = isFull ? { sinceMs: missedMs, first: this.#leader.log.first } : undefined;
       this.#tryWriteGap();

@@ -12,7 +12,9 @@ describe('the warning of a full subscription', () => {
   beforeEach(() => {
     simulator = new Simulator({ seed: 1 });
     warnings = [];
-    const logger = createLogger((level, text, fields) => void (level === 'warn' && warnings.push([text, fields])));
+    const logger = createLogger((level, text, fields) => {
+      if (level === 'warn') warnings.push([text, fields]);
+    });
     bus = createLocalBus({ clock: simulator, random: simulator.random, logger });
   });
 

@@ -16,9 +16,15 @@ describe('events published to groups on another node', () => {
     [cluster, got] = [new SimCluster(1, ['a', 'b', 'c']), []];
     for (const name of ['a', 'b']) await cluster.settle(cluster.start(name));
     for (const at of numbers(groupCount)) {
-      cluster.node('b').bus.subscribe('/x', ({ value }) => void (at === 0 && got.push(value)), {
-        group: { name: `g${at}`, strategy: 'oldest' },
-      });
+      cluster.node('b').bus.subscribe(
+        '/x',
+        ({ value }) => {
+          if (at === 0) got.push(value);
+        },
+        {
+          group: { name: `g${at}`, strategy: 'oldest' },
+        },
+      );
     }
     await cluster.pass(2000);
     // Acknowledgements come late.

@@ -154,7 +154,9 @@ async function listening(): Promise<{
   return {
     bus: cluster.bus('a'),
     got,
-    pass: async (ms) => void (await cluster.sim.runAsync(ms)),
+    pass: async (ms) => {
+      await cluster.sim.runAsync(ms);
+    },
     stop: () => cluster.stop(),
   };
 }

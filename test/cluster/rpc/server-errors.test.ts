@@ -222,7 +222,9 @@ describe('the errors of a server', () => {
         },
       });
       server.rpc.register(outer, {
-        get: async () => void (await (kind === 'call' ? client.call() : lastValueFrom(client.stream().toObservable()))),
+        get: async () => {
+          await (kind === 'call' ? client.call() : lastValueFrom(client.stream().toObservable()));
+        },
       });
       await cluster.pass(500);
       await cluster.settle(caller.rpc.client(outer).get());

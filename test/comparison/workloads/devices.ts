@@ -73,12 +73,13 @@ export const devices: Workload = {
         await Promise.all([dashboard, quiet, valve, ...meters, ...plugs].map((device) => device.switchOn()));
         await quiet.publish('tele/p4/SENSOR', { ENERGY: { Power: 0 } }, 1);
       },
-      run: async () =>
-        void (await Promise.all([
+      run: async () => {
+        await Promise.all([
           ...meters.map((meter) => runMeter(context, meter)),
           ...plugs.map((plug) => runPlug(context, plug)),
           makeRequests(context, 'command', 60, (n) => site.app.devices.command('valve/v1', 'set', n, { wait: 'sent' })),
-        ])),
+        ]);
+      },
       async finish() {
         for (const { topic, payload } of dashboard.client.messages) record(`dashboard ${topic}`, payload.toString());
         for (const payload of valve.client.payloads) record('commands', readField(JSON.parse(payload), 'input'));

@@ -36,10 +36,9 @@ export const jobs: Workload = {
         return site.app.jobs.start(job, { id: `${job}-${n}`, input, delayMs: random.below(3) * 2000 });
       });
     return {
-      serve: async (node) =>
-        void (await node.jobs.define<Input>('invoice', options, ({ id, input, attempt }) =>
-          handle(id, input, attempt),
-        )),
+      serve: async (node) => {
+        await node.jobs.define<Input>('invoice', options, ({ id, input, attempt }) => handle(id, input, attempt));
+      },
       prepare: async () =>
         startWorker(context, { job: 'render', concurrency: 4, options }, ({ run = '', value, attempt }) =>
           handle(run, value as Input, attempt),

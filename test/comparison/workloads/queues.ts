@@ -131,7 +131,9 @@ export function queues(place: HandlerPlace, store: RunStore): Workload {
             );
           }
           const consumer = (await node.streams.open('orders')).consumer('billing', { retry });
-          consumer.handle(async ({ topic, value, attempt = 0 }) => void (await handle(topic, value, attempt)));
+          consumer.handle(async ({ topic, value, attempt = 0 }) => {
+            await handle(topic, value, attempt);
+          });
         },
         async prepare() {
           for (const [job, { concurrency, ...options }] of Object.entries(jobs)) {

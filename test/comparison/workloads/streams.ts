@@ -32,7 +32,10 @@ export const streams: Workload = {
           record('reader', last.value);
         }
       } catch (error) {
-        if (!site.isClosed) return record('reader', String(error));
+        if (!site.isClosed) {
+          record('reader', String(error));
+          return;
+        }
         await site.whenOpen(async () => void readAll(orders, last));
       }
     };

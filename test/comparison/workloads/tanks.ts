@@ -51,8 +51,12 @@ export function tanks(place: 'direct' | 'at the edge'): Workload {
           new MqttDevice(site, { clientId, filters: [`tank/${clientId}/command/+`], reconnectMs: 1000, isAtEdge }),
       );
       return {
-        prepare: async () => void (await Promise.all(devices.map((device) => device.switchOn()))),
-        run: async () => void (await Promise.all([cutLine(context), ...devices.map((one) => runTank(context, one))])),
+        prepare: async () => {
+          await Promise.all(devices.map((device) => device.switchOn()));
+        },
+        run: async () => {
+          await Promise.all([cutLine(context), ...devices.map((one) => runTank(context, one))]);
+        },
         async finish() {
           for (const tank of devices) await overflow(context, tank);
           await recordStream(context, 'reports');

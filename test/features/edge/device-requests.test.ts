@@ -19,7 +19,10 @@ class Asker extends SimDevice {
   readonly answers: unknown[] = [];
 
   override async send(message: TransportMessage): Promise<void> {
-    if (!message.topic.includes('/answer/')) return super.send(message);
+    if (!message.topic.includes('/answer/')) {
+      await super.send(message);
+      return;
+    }
     this.answers.push(JSON.parse(bytesToText(message.payload)));
   }
 }

@@ -1126,7 +1126,8 @@ describeStores('the controls of a job', () => {
     const input = 'x'.repeat(262_142);
     await assert.rejects(start('x', `${input}x`), { code: 'too-large' });
     if (keepers.length === 0) {
-      return assert.rejects(start('x', input), { code: 'too-large', message: /needs a stream/ });
+      await assert.rejects(start('x', input), { code: 'too-large', message: /needs a stream/ });
+      return;
     }
     const ids = Array.from({ length: 20 }, (_none, index) => `run-${index}`);
     await startMany(ids.map((id) => ({ id, input })));

@@ -15,7 +15,9 @@ describe('a backup directory', () => {
       const caller = { invoke: () => Promise.resolve([{ path: 'logs/stream%2fa./state', bytes: 0 }]) };
       const target = join(path, 'monday');
       try {
-        await asOnSystem(system, async () => void (await writeBackup(target, { caller, nodes: ['a'], timeoutMs: 1 })));
+        await asOnSystem(system, async () => {
+          await writeBackup(target, { caller, nodes: ['a'], timeoutMs: 1 });
+        });
         assert.deepEqual(readdirSync(join(target, 'a/logs')), [onDisk]);
         assert.equal(readFileSync(join(target, 'SHA256SUMS'), 'utf8').slice(66), `a/logs/${onDisk}/state\n`);
       } finally {

@@ -10,7 +10,9 @@ let warnings: string[];
 
 const logger = {
   ...silentLogger,
-  warn: (text: string) => void (text.startsWith('shared data') && warnings.push(text)),
+  warn: (text: string) => {
+    if (text.startsWith('shared data')) warnings.push(text);
+  },
 };
 const start = (name: string, options: NodeOptions = {}): Promise<unknown> =>
   sim.settle(sim.start(name, { logger, ...options }));

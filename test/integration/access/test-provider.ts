@@ -136,6 +136,9 @@ function createStore(): Adapter {
     findByUserCode: findBy('userCode'),
     consume: async (id) => void items.set(id, { ...items.get(id), consumed: 1 }),
     destroy: async (id) => void items.delete(id),
-    revokeByGrantId: async (grant) => items.forEach(({ grantId }, id) => void (grantId === grant && items.delete(id))),
+    revokeByGrantId: async (grant) =>
+      items.forEach(({ grantId }, id) => {
+        if (grantId === grant) items.delete(id);
+      }),
   };
 }

@@ -33,7 +33,9 @@ describe('a simulated fleet', function () {
         failing: 0.1,
         download,
         install: '50ms',
-        onEvent: (_id, event) => void (event.kind === 'order' && orders.push(event)),
+        onEvent: (_id, event) => {
+          if (event.kind === 'order') orders.push(event);
+        },
       });
       brokers.onEnd(() => simulation.stop());
       await simulation.online();

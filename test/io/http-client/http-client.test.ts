@@ -44,7 +44,12 @@ describe('the HTTP client', () => {
       });
       const [own, answers] = [new HttpClient({ responseBytesMax: long.length }), new TurnBudget(clock, 2)];
       let [turn, isDone] = [0, false];
-      const countTurn = (): void => void (isDone || ((turn += 1), setImmediate(countTurn)));
+      const countTurn = (): void => {
+        if (!isDone) {
+          turn += 1;
+          setImmediate(countTurn);
+        }
+      };
       countTurn();
       try {
         // The second round uses the same connections.

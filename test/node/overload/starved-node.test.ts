@@ -146,7 +146,10 @@ describe('the CPU time of nodes with strict keys @slow', () => {
     for (const [index, name] of names.entries()) {
       const { clock } = nodes.cluster.network.machine(name);
       const work = (): void => {
-        if (![...nodes.role(name).owned()].includes(slot)) return void clock.setTimer(after(clock.now(), 50), work);
+        if (![...nodes.role(name).owned()].includes(slot)) {
+          clock.setTimer(after(clock.now(), 50), work);
+          return;
+        }
         machines[index]?.spend(2);
         endTurnWith(clock, work);
       };

@@ -15,7 +15,12 @@ async function startNode(): Promise<{ node: ClusterNode; close: () => Promise<vo
   const plant = await Plant.of({ a: {} });
   const node = plant.node('a');
   const time = plant.until(() => node.state === 'stopped', Number.MAX_SAFE_INTEGER);
-  return { node, close: async () => void (await Promise.all([node.stop(), time])) };
+  return {
+    node,
+    close: async () => {
+      await Promise.all([node.stop(), time]);
+    },
+  };
 }
 
 checkResourceKind(runner, 'rule', async () => {

@@ -23,7 +23,9 @@ describe('a stream that three nodes define concurrently', () => {
         const note = (text: string, fields?: LogFields): void => {
           if (fields?.['stream'] === 'orders') troubles.push(text);
         };
-        const info = (text: string): void => void (/two (leaders|nodes)/.test(text) && troubles.push(text));
+        const info = (text: string): void => {
+          if (/two (leaders|nodes)/.test(text)) troubles.push(text);
+        };
         const logger = { ...silentLogger, warn: note, error: note, info };
         const starts = names.map((name) => cluster.start(name, { ...options, logger }));
         const ready = when === 'later' ? Promise.all(starts).then(() => sleep(cluster.simulator, 8000)) : undefined;

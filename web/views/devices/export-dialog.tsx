@@ -52,7 +52,10 @@ export function ExportDialog({
       after =
         lastSelectedName !== undefined && (page.next ?? lastSelectedName) >= lastSelectedName ? undefined : page.next;
     }
-    if (devices.length === 0) return setNote('None of these devices has an entry, so there is nothing to save.');
+    if (devices.length === 0) {
+      setNote('None of these devices has an entry, so there is nothing to save.');
+      return;
+    }
     const table = new DeviceTable();
     for (const device of devices) table.add(device);
     // Without a byte order mark, Excel reads the file in a legacy encoding.

@@ -116,8 +116,9 @@ function usePreview(file: File | undefined, product: string, scope: DeviceScope)
   useEffect(() => {
     if (file === undefined) return undefined;
     const abort = new AbortController();
-    const show = (result: Loaded<Preview>): void =>
-      void (abort.signal.aborted || setLoaded({ ...result, file, product }));
+    const show = (result: Loaded<Preview>): void => {
+      if (!abort.signal.aborted) setLoaded({ ...result, file, product });
+    };
     readPreview(file, product, scope, abort.signal).then(
       (data) => show({ data }),
       (error: unknown) => show({ error: messageOf(error) }),

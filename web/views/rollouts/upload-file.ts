@@ -68,7 +68,10 @@ export async function uploadFile(
     onProgress({ step: 'Sending', bytes: offset });
     await calls.write({ name, upload, offset, base64: bytesToBase64(await read(offset)) });
   }
-  if (signal.aborted) return void (await calls.abort({ name, upload }));
+  if (signal.aborted) {
+    await calls.abort({ name, upload });
+    return;
+  }
   onProgress({ step: 'Checking', bytes: size });
   await calls.finish({ name, upload, size, sha256 });
 }

@@ -100,9 +100,18 @@ const kindNumbers: Readonly<Record<string, number>> = Object.fromEntries(
 );
 
 function encodeBody(writer: ByteWriter, message: SwimMessage): void {
-  if (isProbe(message)) return encodeProbe(writer, message);
-  if (isUpdate(message)) return encodeUpdate(writer, message);
-  if (message.kind !== 'spread' && message.kind !== 'direct') return encodeTable(writer, message);
+  if (isProbe(message)) {
+    encodeProbe(writer, message);
+    return;
+  }
+  if (isUpdate(message)) {
+    encodeUpdate(writer, message);
+    return;
+  }
+  if (message.kind !== 'spread' && message.kind !== 'direct') {
+    encodeTable(writer, message);
+    return;
+  }
   if (message.kind === 'spread') {
     writeId(writer, message.name, message.epoch);
     writer.varint(message.number);
@@ -125,16 +134,19 @@ function encodeProbe(writer: ByteWriter, message: OfKind<ProbeKind>): void {
   switch (message.kind) {
     case 'ping':
     case 'gone':
-      return writeId(writer, message.name, message.epoch);
+      writeId(writer, message.name, message.epoch);
+      return;
     case 'ack':
       writer.varint(message.count);
       writer.u32(message.hash);
       writer.varint(message.lagMs);
-      return writeTables(writer, message.tables);
+      writeTables(writer, message.tables);
+      return;
     case 'ask':
       writeId(writer, message.name, message.epoch);
       writer.text(message.address);
-      return writer.varint(message.nackMs);
+      writer.varint(message.nackMs);
+      return;
     case 'nack':
   }
 }
@@ -143,7 +155,8 @@ function encodeUpdate(writer: ByteWriter, message: OfKind<UpdateKind>): void {
   switch (message.kind) {
     case 'alive':
     case 'record':
-      return writeRecord(writer, message.life, message.incarnation);
+      writeRecord(writer, message.life, message.incarnation);
+      return;
     case 'suspect':
     case 'failed':
       writeAccusation(writer, message);
@@ -159,12 +172,14 @@ function encodeTable(writer: ByteWriter, message: OfKind<TableKind>): void {
   switch (message.kind) {
     case 'join':
       writer.u32(message.nonce);
-      return writeRecord(writer, message.life, message.incarnation);
+      writeRecord(writer, message.life, message.incarnation);
+      return;
     case 'welcome':
       writer.u32(message.nonce);
       writer.varint(message.count);
       writer.u32(message.hash);
-      return writeKnown(writer, message.known);
+      writeKnown(writer, message.known);
+      return;
     case 'sync':
       writer.u8(message.bits);
       for (const hash of message.leaves) writer.u32(hash);
@@ -172,7 +187,8 @@ function encodeTable(writer: ByteWriter, message: OfKind<TableKind>): void {
     case 'sync-end':
       writer.varint(message.count);
       writer.u32(message.hash);
-      return writer.u8(message.truncated ? 1 : 0);
+      writer.u8(message.truncated ? 1 : 0);
+      return;
     case 'metadata-wanted':
     case 'metadata':
       writeId(writer, message.name, message.epoch);

@@ -63,7 +63,8 @@ export class LocalCheck {
     } catch (error) {
       const reason = withoutCode(errorText(error));
       const text = 'a call inside this node has a value that other nodes cannot get; use plain data';
-      return this.#logger.warn(text, { method: this.#name, part, why: reason });
+      this.#logger.warn(text, { method: this.#name, part, why: reason });
+      return;
     }
     // The value can be encoded, but instances of unregistered classes would arrive as plain objects.
     const dataError = findDataError(value, (instance) => findClassOf(instance)?.encode(instance) ?? instance);

@@ -57,7 +57,10 @@ function open(
   const stream = link.open(request, {
     onNext(payload) {
       const error = findError(payload, format);
-      if (error === undefined) return sink.onNext(payload);
+      if (error === undefined) {
+        sink.onNext(payload);
+        return;
+      }
       hasFailed = true;
       // `link.open` returns a string, the reason, if it could not open a stream.
       if (typeof stream !== 'string') stream.cancel();

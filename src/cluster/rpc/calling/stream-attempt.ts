@@ -107,7 +107,10 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   onNext(payload: PayloadView): void {
     const codec = this.#codec;
     if (isLongValue(payload) && codec instanceof LinkCodec) this.#longValueQueue ??= this.#openQueue(codec);
-    if (this.#longValueQueue !== undefined) return this.#longValueQueue.add(payload);
+    if (this.#longValueQueue !== undefined) {
+      this.#longValueQueue.add(payload);
+      return;
+    }
     try {
       this.#listener.onItem(decodeData(codec, payload));
     } catch (cause) {

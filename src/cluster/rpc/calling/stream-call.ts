@@ -267,7 +267,10 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     const { method, input, credit } = this.#params;
     const { shared, kind } = method;
     const { link } = target;
-    if (link === undefined) return this.#onLinkRefused(target, 'down');
+    if (link === undefined) {
+      this.#onLinkRefused(target, 'down');
+      return;
+    }
     const codec = shared.values.codecFor(link, method.codec);
     let data = emptyBytes;
     try {
@@ -280,10 +283,16 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
     const attempt = new LinkAttempt(this, codec, target.node, shared);
     const metadata = shared.routes.write(target, link, method, this.#buildCallHead());
     const error = findSizeError(link, metadata, data);
-    if (error !== undefined) return this.#attemptFailed({ error, notExecuted: true, peerFailed: false });
+    if (error !== undefined) {
+      this.#attemptFailed({ error, notExecuted: true, peerFailed: false });
+      return;
+    }
     const interaction = kind === 'channel' ? 'channel' : 'stream';
     const stream = link.open({ kind: 'rpc', interaction, metadata, data, credit }, attempt);
-    if (typeof stream === 'string') return this.#onLinkRefused(target, stream);
+    if (typeof stream === 'string') {
+      this.#onLinkRefused(target, stream);
+      return;
+    }
     attempt.stream = stream;
     this.#currentAttempt = attempt;
   }
@@ -296,7 +305,8 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
       if (kind === 'stream') localInput = local.passItem(input);
     } catch (thrown) {
       const error = ClusterError.from(thrown, 'invalid-value');
-      return this.#attemptFailed({ error, notExecuted: true, peerFailed: false });
+      this.#attemptFailed({ error, notExecuted: true, peerFailed: false });
+      return;
     }
     const attempt = new LocalAttempt(this, credit, shared.origin, local);
     const served = shared.server.beginLocal(

@@ -128,7 +128,10 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     if (this.queue === undefined) return;
     this.#markRouteKnown();
     const codec = this.#codec ?? this.#method.codec;
-    if (isLongValue(payload) && codec instanceof LinkCodec) return this.#decodeLongResponse(payload, codec);
+    if (isLongValue(payload) && codec instanceof LinkCodec) {
+      this.#decodeLongResponse(payload, codec);
+      return;
+    }
     try {
       const value = decodeData(codec, payload);
       this.#releaseInput(codec);
@@ -229,7 +232,10 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     if (link !== undefined) {
       this.metadata = this.#encodeMetadata(target, link, now);
       const sizeError = findSizeError(link, this.metadata, this.data);
-      if (sizeError !== undefined) return this.#onAttemptFailed(sizeError, true, false);
+      if (sizeError !== undefined) {
+        this.#onAttemptFailed(sizeError, true, false);
+        return;
+      }
     }
     // `open` returns the stream, or a string that says why the link refused it.
     const opened = link?.open(this, this);
@@ -252,7 +258,8 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     try {
       input = local.passInput(this.#input);
     } catch (error) {
-      return this.#onAttemptFailed(ClusterError.from(error, 'invalid-value'), true, false);
+      this.#onAttemptFailed(ClusterError.from(error, 'invalid-value'), true, false);
+      return;
     }
     const served = shared.server.beginLocal(target.localRoute(service, name), kind, this.#buildCallHead(now), this);
     if (served instanceof ClusterError) {
@@ -261,7 +268,10 @@ export class UnaryCall implements StreamRequest, StreamSink, ResponsePort, Queue
     }
     // A one-way call resolves before its handler starts, so check now whether it would be rejected.
     const refusal = kind === 'one-way' ? served.findRefusal(input) : undefined;
-    if (refusal !== undefined) return this.#onAttemptFailed(refusal, true, false);
+    if (refusal !== undefined) {
+      this.#onAttemptFailed(refusal, true, false);
+      return;
+    }
     this.#currentAttempt = served;
     // Start in a microtask, so that a local handler, like a remote one, never runs inside the caller's own call.
     void resolved.then(() => served.start(input));

@@ -68,7 +68,10 @@ export class HandlerQueue {
       reads !== undefined && ((this.#size > 0 && this.#held.has(reads)) || this.#mayHaveExpired(call, reads));
     // A call must not overtake queued ones.
     const mustQueue = (this.#size > 0 || this.#cachedClock.runMs >= busyMsMax) && call.stream === undefined;
-    if (!(mustHold || mustQueue) || isSystemService(call.service)) return call.start(input);
+    if (!(mustHold || mustQueue) || isSystemService(call.service)) {
+      call.start(input);
+      return;
+    }
     // The call stores its input until `startQueued` runs the handler.
     call.enqueue(input);
     this.#size += 1;
@@ -90,7 +93,10 @@ export class HandlerQueue {
 
   #hold(call: ServedCall, reads: SocketReads): void {
     const earlier = this.#held.get(reads);
-    if (earlier !== undefined) return void earlier.push(call);
+    if (earlier !== undefined) {
+      earlier.push(call);
+      return;
+    }
     const held: Held[] = [call];
     this.#held.set(reads, held);
     const untilMs = this.#clock.now() + Math.min(holdMsMax, call.timeoutMs * holdFractionMax);

@@ -235,7 +235,10 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
 
   /** Runs the handler, unless the call is refused. `input` is the input of the call, or the first item of a channel. */
   start(input: unknown): void {
-    if (this.#port.link === undefined) return this.#startLocal(input);
+    if (this.#port.link === undefined) {
+      this.#startLocal(input);
+      return;
+    }
     // Run a remote call in an empty async context. A connection retains the context of the request that opened it, and
     // `enterWith` in a handler must not affect the next call.
     createEmptyContext().runInAsyncScope(ServedCall.#runCall, undefined, this, input);
@@ -263,7 +266,8 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
   startQueued(): void {
     if (this.#hasEnded) return;
     if (this.remainingMs() < this.timeoutMs * remainingFractionMin) {
-      return this.refuse(new ClusterError('overloaded', `${this.#name} has waited too long for CPU time`));
+      this.refuse(new ClusterError('overloaded', `${this.#name} has waited too long for CPU time`));
+      return;
     }
     this.#shared.activeCalls.delete(this);
     this.isHandled = false;
@@ -302,11 +306,17 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
   #run(input: unknown): void {
     if (this.#hasEnded) return;
     const refusal = this.findRefusal(input);
-    if (refusal !== undefined) return this.refuse(refusal);
+    if (refusal !== undefined) {
+      this.refuse(refusal);
+      return;
+    }
     this.#unvalidatedInput = input;
     const { kind, served, latency } = this.#method;
     served.add();
-    if (this.stream !== undefined) return void this.#runStream(this.stream, input);
+    if (this.stream !== undefined) {
+      void this.#runStream(this.stream, input);
+      return;
+    }
     this.#timing = latency?.begin(this.#shared.clock, this.#shared.cachedClock.last);
     if (kind === 'call') this.#runRequestResponse(input);
     else void this.#runOneWay(input);
@@ -318,7 +328,10 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
       const checked = this.#checkInput(input);
       const isChecked = !isPending(checked);
       const result = isChecked ? this.#enterHandler(checked) : checked;
-      if (isChecked && !isPending(result) && this.#method.output === undefined) return this.#respond(result);
+      if (isChecked && !isPending(result) && this.#method.output === undefined) {
+        this.#respond(result);
+        return;
+      }
       this.#activate();
       void this.#respondLater(result);
     } catch (error) {
@@ -376,7 +389,8 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
   #sendItems(stream: ServedStream, source: unknown): void {
     if (this.hasEnded) {
       releaseSource(source);
-      return this.#onHandled();
+      this.#onHandled();
+      return;
     }
     stream.send(source);
     // If the source has ended the call synchronously, `#end` could not stop it yet.
@@ -432,7 +446,8 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
     try {
       this.#port.answer(value);
     } catch (error) {
-      return this.fail(noteWrongOutput(error));
+      this.fail(noteWrongOutput(error));
+      return;
     }
     this.#end(undefined);
   }
@@ -493,7 +508,10 @@ export class ServedCall implements ScopedCall, WheelEntry, Live<ServedCall> {
 
   onDeadline(): void {
     const staleMs = this.#staleMs();
-    if (staleMs === 0) return this.refuse(new ClusterError('deadline-exceeded', `${this.#name} ran out of time`));
+    if (staleMs === 0) {
+      this.refuse(new ClusterError('deadline-exceeded', `${this.#name} ran out of time`));
+      return;
+    }
     // Extend the deadline, so that the call gets its full timeout.
     this.deadlineAt = after(this.deadlineAt, staleMs);
     this.#shared.deadlines.set(this, this.deadlineAt);

@@ -194,7 +194,10 @@ export class TableMachine {
     const link = this.#links.get(id);
     if (link === undefined) return;
     const head = readHead(reader, link.node.wireVersion);
-    if (head === undefined) return this.#reportMalformed(link, out);
+    if (head === undefined) {
+      this.#reportMalformed(link, out);
+      return;
+    }
     const table = this.#tables.get(head.table);
     const isKnownKind = head.kind === tableMessages.changes || head.kind === tableMessages.snapshot;
     if (table === undefined || !isKnownKind) {
@@ -225,7 +228,10 @@ export class TableMachine {
     if (link === undefined) return;
     const head = readHead(reader, link.node.wireVersion);
     const revision = reader.varint();
-    if (head === undefined || !reader.ok) return this.#reportMalformed(link, out);
+    if (head === undefined || !reader.ok) {
+      this.#reportMalformed(link, out);
+      return;
+    }
     if (head.kind === tableMessages.pull) {
       this.#handlePull(link, head.table, { revision, full: reader.u8() === 1 }, out);
     } else if (head.kind === tableMessages.held) {

@@ -258,7 +258,10 @@ export class BufferingConnection implements PacketConnection {
    */
   #finishIfDone(): void {
     const onDone = this.#onDone;
-    if (onDone !== undefined && this.#deps.throttle?.isFarBehind === true) return this.#dropBuffered();
+    if (onDone !== undefined && this.#deps.throttle?.isFarBehind === true) {
+      this.#dropBuffered();
+      return;
+    }
     if (this.#buffer.length > 0) return;
     this.#onDone = undefined;
     onDone?.();

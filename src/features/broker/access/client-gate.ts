@@ -129,7 +129,10 @@ export class ClientGate {
   throttle({ clientId, user, remote }: ConnectAttempt, proceed: () => void): void {
     const { clock, counters } = this.#deps;
     const delayMs = this.#reconnectDelays.take(toClusterName(findClaimedTenant(user), clientId), remote, clock.now());
-    if (delayMs === 0) return proceed();
+    if (delayMs === 0) {
+      proceed();
+      return;
+    }
     counters.connectsDelayed += 1;
     const fields = { clientId: clientId.slice(0, 200), remote };
     this.#log.warn(

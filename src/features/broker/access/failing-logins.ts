@@ -30,7 +30,10 @@ export class FailingLogins {
 
   /** Records the outcome of a login. `error` is undefined if it has admitted or rejected its client. */
   note(login: object, error: string | undefined): void {
-    if (error === undefined) return void this.#byLogin.delete(login);
+    if (error === undefined) {
+      this.#byLogin.delete(login);
+      return;
+    }
     const earlier = this.#byLogin.get(login);
     const count = earlier !== undefined && this.#isRecent(earlier) ? earlier.count + 1 : 1;
     this.#byLogin.set(login, { count, lastError: error.slice(0, errorCharactersMax), lastAt: this.#clock.now() });

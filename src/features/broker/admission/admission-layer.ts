@@ -50,7 +50,8 @@ export function createAdmissionLayer(
     if (waiting.size === 0 && mayPass()) {
       startedInRotation += 1;
       schedule();
-      return pass(arrival);
+      pass(arrival);
+      return;
     }
     // Keep reading while the connection waits, because a stream reports that the client has closed only if it is read.
     // The connection joins the queue when its first bytes arrive, so a client that never sends anything takes no

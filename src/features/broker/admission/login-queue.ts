@@ -117,7 +117,10 @@ export class LoginQueue {
     const now = this.#clock.now();
     if (this.#waiting.size === 0) {
       if (now - this.#lastDequeuedMs > limitResetMs) [this.#limit, this.#lastDequeuedMs] = [new LoginLimit(), Infinity];
-      if (this.#hasPermit) return this.#begin(login);
+      if (this.#hasPermit) {
+        this.#begin(login);
+        return;
+      }
     }
     this.#waiting.add(login, now);
     this.#schedule();
@@ -191,7 +194,10 @@ export class LoginQueue {
 
   #schedule(): void {
     if (this.#waiting.size === 0) return;
-    if (this.#hasPermit) return this.#alarm.set(this.#clock.now());
+    if (this.#hasPermit) {
+      this.#alarm.set(this.#clock.now());
+      return;
+    }
     const [oldestMs = 0] = this.#running.values();
     this.#alarm.set(Math.max(oldestMs + this.#limit.overdueMs, this.#probedMs + probeMs));
   }

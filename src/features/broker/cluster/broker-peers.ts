@@ -110,7 +110,10 @@ export class BrokerPeers {
     const now = this.#clock.now();
     this.#cancelTimer = undefined;
     for (const pending of this.#openRequests.all()) {
-      if (pending.deadlineAt > now) return this.#armTimer(pending);
+      if (pending.deadlineAt > now) {
+        this.#armTimer(pending);
+        return;
+      }
       pending.stream?.cancel();
       pending.end(undefined);
     }

@@ -397,7 +397,10 @@ export class DeviceView implements DeviceClient {
 
   onSubscribe(text: string, qos: Qos): void {
     const filter = this.#stripTenantPrefix(text);
-    if (filter.startsWith('$')) return this.#onSharedSubscribe(filter, qos);
+    if (filter.startsWith('$')) {
+      this.#onSharedSubscribe(filter, qos);
+      return;
+    }
     // A filter for responses is not a subscription to commands. `send` finds it in the session.
     if ((this.#devices.hasJson !== false || this.tenant !== undefined) && isResponseFilter(filter)) return;
     const commands = this.#devices.findCommandFilter(filter);

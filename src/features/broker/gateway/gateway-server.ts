@@ -158,7 +158,10 @@ export class GatewayServer implements NetworkComponent {
     // Every device of a product has the product's secret. A client with only that secret (`enrol`) could name any
     // device's client id, so it neither takes that id over nor reserves it.
     const reservesId = pass?.enrol === undefined;
-    if (reservesId && !this.#takeOver(clientId, user)) return this.#refuse(port, level, 'client-id-invalid', clientId);
+    if (reservesId && !this.#takeOver(clientId, user)) {
+      this.#refuse(port, level, 'client-id-invalid', clientId);
+      return;
+    }
     const terms = findTerms(connect, this.#preset.limits);
     const client = new MqttClient({
       connection: port,

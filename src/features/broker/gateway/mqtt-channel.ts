@@ -203,7 +203,10 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.closed || !this.#isOwnerWaiting) return;
     const { hasBacklog } = this;
     this.#isOwnerWaiting = false;
-    if (hasBacklog && this.#writeBudget.isBehind) return this.#deferRead();
+    if (hasBacklog && this.#writeBudget.isBehind) {
+      this.#deferRead();
+      return;
+    }
     this.#readStartedAt = this.#deps.clock.now();
     this.#applyFramerOutcome(this.#framer.resume(this.#handleFrame));
     if (hasBacklog) this.#writeBudget.countBacklog(this.#deps.clock.now() - this.#readStartedAt);
@@ -289,7 +292,10 @@ export class MqttChannel implements ConnectionHandlers {
       }
     }
     this.#readStartedAt = this.#lastSeenAt;
-    if (!this.#writeBudget.isBehind) return this.#applyFramerOutcome(this.#framer.push(bytes, this.#handleFrame));
+    if (!this.#writeBudget.isBehind) {
+      this.#applyFramerOutcome(this.#framer.push(bytes, this.#handleFrame));
+      return;
+    }
     this.#unread = new Uint8Array(bytes);
     this.#deferRead();
     this.#updatePause();
@@ -360,7 +366,10 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   onClosed(): void {
-    if (!this.hasBacklog) return this.#close();
+    if (!this.hasBacklog) {
+      this.#close();
+      return;
+    }
     // Many clients publish and then close immediately, so the backlog is still processed.
     const { clock } = this.#deps;
     this.#cancelBacklogTimer = clock.setTimer(after(clock.now(), backlogMs), () => this.dropBacklog());

@@ -205,7 +205,10 @@ export class MqttClient implements DeviceClient, PortHandlers {
     this.#cancelAckTimer = whenOverdue(clock, after(sentAt, options.ackTimeoutMs), () => {
       const [oldest] = this.#sentAt.values();
       // The command that this timer was set for has been acknowledged.
-      if (oldest !== sentAt) return this.#armAckTimer();
+      if (oldest !== sentAt) {
+        this.#armAckTimer();
+        return;
+      }
       counters.ackTimeouts += 1;
       this.#warn('an MQTT client was disconnected', { reason: 'no acknowledgement within ackTimeout' });
       this.#disconnect('keep-alive', 'silent');
@@ -224,8 +227,14 @@ export class MqttClient implements DeviceClient, PortHandlers {
 
   #onSubscribe({ packetId, filters, properties }: SubscribePacket): void {
     const { terms, connection, options } = this.#deps;
-    if (properties.subscriptionIds !== undefined) return this.#violate('identifier-unsupported');
-    if (filters.length > options.filtersMax) return this.#violate('quota');
+    if (properties.subscriptionIds !== undefined) {
+      this.#violate('identifier-unsupported');
+      return;
+    }
+    if (filters.length > options.filtersMax) {
+      this.#violate('quota');
+      return;
+    }
     const resultCodes = filters.map(({ filter, qos: requested }) => {
       const qos = requested === 0 ? 0 : 1;
       const refusal = this.#grant(filter, qos);

@@ -75,7 +75,10 @@ export class MqttIncoming {
   /** Handles a PUBREL: the client has received the PUBREC and will not resend the message. */
   onPubrel(packetId: number): void {
     const { connection, version, violate } = this.#deps;
-    if (packetId === 0) return violate('protocol-error');
+    if (packetId === 0) {
+      violate('protocol-error');
+      return;
+    }
     const isKnown = this.#unreleased.delete(packetId);
     connection.send(writeAcknowledgement('pubcomp', packetId, isKnown || version === 4 ? 0 : codes.packetIdUnknown));
   }

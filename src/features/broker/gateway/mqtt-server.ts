@@ -76,7 +76,10 @@ export class MqttServer {
     const server = await connections.listen(this.#options.listen, (connection) => this.#onConnection(connection));
     this.#server = server;
     // `stop` may have been called while the listener was starting.
-    if (this.#stopping !== undefined) return server.close();
+    if (this.#stopping !== undefined) {
+      await server.close();
+      return;
+    }
     logger.info('mqtt listens', { address: addressToText(server.local) });
   }
 

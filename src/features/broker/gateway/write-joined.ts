@@ -26,7 +26,8 @@ export function writeJoined(connection: Connection, packets: readonly Uint8Array
   // to copy into `sharedBuffer` (see `inHeapBytesMax`). And a small one that has to wait is copied, because it may be a
   // view that keeps a much larger buffer alive.
   if (first?.length === length && (isLarge || (usesSharedBuffer && length > inHeapBytesMax))) {
-    return connection.write(first);
+    connection.write(first);
+    return;
   }
   const joined = usesSharedBuffer ? viewOfShared(length) : Buffer.allocUnsafeSlow(length);
   let at = 0;

@@ -186,9 +186,15 @@ export class DesiredReconciler implements DesiredStateUpdater {
   #schedule(name: string, write: Pick<PlannedWrite, 'dueMs'> | undefined): void {
     // The running attempt schedules the next one when it ends.
     if (this.#writing.has(name)) return;
-    if (write === undefined) return this.#due.delete(name);
+    if (write === undefined) {
+      this.#due.delete(name);
+      return;
+    }
     const nowMs = this.#context.clock.wallMs();
-    if (this.#due.set(name, write.dueMs, nowMs)) return this.#scheduleWork(write.dueMs - nowMs);
+    if (this.#due.set(name, write.dueMs, nowMs)) {
+      this.#scheduleWork(write.dueMs - nowMs);
+      return;
+    }
     // The queue is full, so a later walk must find the device again.
     const slot = this.#records.role.slotOf(name);
     if (write.dueMs <= nowMs) this.#walkSoon(slot);

@@ -126,7 +126,8 @@ export class DeviceWatch implements AsyncIterableIterator<DeviceStatus, undefine
     // Do not apply an event that looks outdated or wrong, but do not just drop it either: compare with the owner
     // instead. A lower version can be valid, if an owner with a slow clock has recreated the record.
     if (watched !== undefined && (event.version < watched.event.version || this.#isFalseNodeLoss(event, watched))) {
-      return this.compareSoon();
+      this.compareSoon();
+      return;
     }
     this.#eventCount += 1;
     // A device that no longer matches the filter is reported as `unknown`, without further details.

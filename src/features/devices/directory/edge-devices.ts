@@ -134,7 +134,8 @@ export class EdgeDevices {
   #receiveState(name: string, nameAtEdge: string, status: unknown): void {
     if (this.#isEnded || !this.#edge.mayReportState(nameToRef(nameAtEdge))) return;
     if (this.#reported.size >= devicesMax && !this.#reported.has(name)) {
-      return this.#localDevices.reportDrop(name, `an edge has at most ${devicesMax} devices`);
+      this.#localDevices.reportDrop(name, `an edge has at most ${devicesMax} devices`);
+      return;
     }
     const [state, reason] = [readField(status, 'state'), readField(status, 'reason')];
     const reported: ReportedState = {
@@ -157,7 +158,10 @@ export class EdgeDevices {
   }
 
   #applyState(name: string, { nameAtEdge, state, reason, via }: ReportedState): void {
-    if (state === 'online') return this.#admit(name, nameAtEdge, via);
+    if (state === 'online') {
+      this.#admit(name, nameAtEdge, via);
+      return;
+    }
     this.#overQuota.delete(name);
     this.#markNotOnline(name, state, reason);
     this.#admitNext();
@@ -166,7 +170,8 @@ export class EdgeDevices {
   #admit(name: string, nameAtEdge: string, via: string | undefined): void {
     // An online device already counts towards the quota, even if an earlier connection of this edge reported it.
     if (this.#localDevices.find(name)?.edge === this.#edge.name || this.#hasCapacity()) {
-      return this.#attach(name, nameAtEdge, via);
+      this.#attach(name, nameAtEdge, via);
+      return;
     }
     this.#overQuota.set(name, () => this.#attach(name, nameAtEdge, via));
     this.#scheduleRetry();
@@ -270,7 +275,8 @@ export class EdgeDevices {
     if (name === undefined) return;
     const good = findGoodValues(event.value);
     if (good === undefined) {
-      return this.#localDevices.reportDrop(name, 'a report with quality is too large for latest values');
+      this.#localDevices.reportDrop(name, 'a report with quality is too large for latest values');
+      return;
     }
     const isPartial = readField(event.value, 'partial') === true;
     const nowMs = this.#context.clock.wallMs();

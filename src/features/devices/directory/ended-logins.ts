@@ -77,7 +77,10 @@ export class EndedLogins {
       logger.debug('a node has not said which logins of devices have ended', { node, error });
     });
     // Retry, because a peer's services become known shortly after its link.
-    if (all === undefined) return this.#schedule(node, until);
+    if (all === undefined) {
+      this.#schedule(node, until);
+      return;
+    }
     for (const ended of all) if (this.add(ended)) onMissed(ended);
   }
 }

@@ -318,12 +318,18 @@ export class HeldDevices {
   onOnlineAt(node: string, name: string, session: number | undefined): void {
     const { clock, self } = this.#context;
     const held = this.find(name);
-    if (held === undefined) return this.outbox.onMoved(name);
+    if (held === undefined) {
+      this.outbox.onMoved(name);
+      return;
+    }
     const hasMoved =
       session === undefined
         ? clock.now() >= after(held.openedAt, concurrentMs) || node > self.name
         : isNewerSession({ node, session }, { node: self.name, session: held.session });
-    if (hasMoved) return this.#drop(held, 'moved');
+    if (hasMoved) {
+      this.#drop(held, 'moved');
+      return;
+    }
     // This node keeps the device, and announces it again so that the other node gives it up. A node of an earlier
     // release sends and compares no sessions, so start a new session in that case.
     if (session === undefined) held.session = 0;
@@ -439,7 +445,10 @@ export class HeldDevices {
     if (held.onlineForMs !== undefined) uptime.persist();
     const check = (): void => {
       if (held.state === 'ended') return;
-      if (held.lastMessageAt > heardAt) return this.#watchSilence(held);
+      if (held.lastMessageAt > heardAt) {
+        this.#watchSilence(held);
+        return;
+      }
       const overdueMs = Math.max(0, clock.now() - heardAt - quietMs);
       const outageDelayMs = uptime.findDelayMs(quietMs, overdueMs, !held.isConnected);
       if (outageDelayMs > overdueMs) this.#watchSilence(held, outageDelayMs);

@@ -127,7 +127,8 @@ export class RecordSweeper {
       else if (isUnused(head, unusedBeforeS)) unused.push(name);
     });
     if (lost.length > 0 && clock.now() < Math.max(this.#pausedUntil, (this.#loadedAt.get(slot) ?? 0) + claimGraceMs)) {
-      return this.restart();
+      this.restart();
+      return;
     }
     while (lost.length > 0) {
       const names = lost.splice(-lostPerWrite);

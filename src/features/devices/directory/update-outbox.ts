@@ -323,7 +323,10 @@ export class UpdateOutbox {
   onRemoved(name: string, removed: number, isLate: boolean): void {
     this.backups?.held.forget(name, removed);
     const unsent = this.#unsent.get(name);
-    if (!isLate || unsent?.values === undefined) return this.forget(name);
+    if (!isLate || unsent?.values === undefined) {
+      this.forget(name);
+      return;
+    }
     if (unsent.since >= removed) return;
     this.forget(name);
     // The entry is older than the removal. If it also has a newer session, values of the new device were dropped with

@@ -434,7 +434,10 @@ export class DeviceGateway implements Startable {
    */
   #logDevice({ client, device }: Sender, kind: DeviceLogEntry['kind'], text: string): void {
     const { sessions, host } = this.#deps;
-    if (device !== undefined) return host.log(device, kind, text);
+    if (device !== undefined) {
+      host.log(device, kind, text);
+      return;
+    }
     // An anonymous pooled client stands for any sender, so its sessions do not identify the device.
     const [session, other] = client.isPooled === true && client.user === undefined ? [] : sessions.of(client);
     if (session !== undefined && other === undefined) host.log(session.device, kind, text);

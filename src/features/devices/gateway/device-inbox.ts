@@ -131,7 +131,10 @@ export class DeviceInbox {
       this.#permissions.end();
       done();
     };
-    if (this.#waiting.tail === undefined) return end();
+    if (this.#waiting.tail === undefined) {
+      end();
+      return;
+    }
     this.#deps.devices.markEnded(this.#client, this.#deps.clock.wallMs());
     void this.#waiting.tail.then(end, end);
   }
@@ -318,7 +321,10 @@ export class DeviceInbox {
     const client = this.#client;
     const isAnonymous = client.isPooled === true && client.user === undefined;
     if (!isAnonymous && sessions.of(client).length === 1) return;
-    if (sender !== undefined && this.allows({ device: sender })) return host.log(sender, 'unreadable', why);
+    if (sender !== undefined && this.allows({ device: sender })) {
+      host.log(sender, 'unreadable', why);
+      return;
+    }
     const device =
       fault === 'payload-invalid' ? (this.#identity ?? (client.pass && findUserDevice(client))) : undefined;
     if (device === undefined || !this.allows({ device })) return;

@@ -289,7 +289,10 @@ export class OnlineDevices {
       },
     });
     // A subscriber of the `online` event may have ended the session already.
-    if (this.#deps.sessions.find(device) !== session) return attached.close('lost');
+    if (this.#deps.sessions.find(device) !== session) {
+      attached.close('lost');
+      return;
+    }
     const state = {
       attached,
       forwardReply: onReply,
@@ -321,7 +324,10 @@ export class OnlineDevices {
    */
   #disconnectAfterTakeover({ client, device }: DeviceSession, hasReported: boolean): void {
     const { isBroker: isShared, host } = this.#deps;
-    if (!isShared) return void this.#disconnect(client, 'taken-over');
+    if (!isShared) {
+      this.#disconnect(client, 'taken-over');
+      return;
+    }
     if (client.takesCommands === false) return;
     const disconnect = (isDevice: boolean): void => {
       const why = `another client has taken device ${orderKeyOf(device)} over`;

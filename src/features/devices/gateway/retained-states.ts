@@ -67,7 +67,10 @@ export class RetainedStates {
   /** Applies an item of the message that is retained on `topic`. It replaces any earlier item from that topic. */
   applyItem(item: RetainedItem, topic: string): void {
     const state = this.#stateOf(item.device);
-    if (item.kind === 'report') return this.#applyReport(state, item, topic);
+    if (item.kind === 'report') {
+      this.#applyReport(state, item, topic);
+      return;
+    }
     // A device with `onlineForMs` is online for that long after it sent the message. The age of a retained message is
     // unknown, so the message cannot prove that the device is still online.
     if (item.kind === 'online' && item.onlineForMs !== undefined) return;

@@ -79,7 +79,8 @@ export class RunningListener implements DeviceListener {
     const hasOtherPort = plan.options.listen !== undefined && !this.address.endsWith(`:${plan.address.port}`);
     if (hasOtherPort) {
       await this.#reopen(plan);
-      return old.stop();
+      await old.stop();
+      return;
     }
     await this.#dryRun(plan);
     await old.stop();

@@ -117,7 +117,10 @@ export class OutboxSender {
 
   receive(response: OutboxResponse): void {
     if (response.attempt !== this.#attempt) return;
-    if (response.kind === 'receipt') return this.#confirm(response.sequence);
+    if (response.kind === 'receipt') {
+      this.#confirm(response.sequence);
+      return;
+    }
     this.#log.warn('the hub does not accept device messages now; they are sent again', { reason: response.reason });
     this.#endAttempt();
   }
@@ -260,7 +263,8 @@ export class OutboxSender {
   #onGap({ from, to, reason }: StreamGap): void {
     if (reason === 'not-recorded') {
       this.#markers.add(from);
-      return this.#advance(this.#readSequence);
+      this.#advance(this.#readSequence);
+      return;
     }
     if (reason === 'merged') return;
     this.#parts.lost.add(to - from);

@@ -62,10 +62,12 @@ export class DownloadHandler {
     const { method, url = '', headers } = request;
     try {
       if (method !== 'GET' && method !== 'HEAD') {
-        return refuse(response, 405, 'use GET or HEAD', { allow: 'GET, HEAD' });
+        refuse(response, 405, 'use GET or HEAD', { allow: 'GET, HEAD' });
+        return;
       }
       if (headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0) {
-        return refuse(response, 400, 'send no body');
+        refuse(response, 400, 'send no body');
+        return;
       }
       // Use the last two segments, because a proxy may leave its own path prefix before the token.
       const [token = '', name = ''] = (url.split('?')[0] ?? '').split('/').slice(-2);
@@ -110,7 +112,8 @@ export class DownloadHandler {
     if (!('start' in choice)) {
       const range = choice.status === 416 && { 'Content-Range': `bytes */${size}` };
       const length = choice.status !== 304 && { 'Content-Length': 0 };
-      return void response.writeHead(choice.status, { ...commonHeaders, ...range, ...length }).end();
+      response.writeHead(choice.status, { ...commonHeaders, ...range, ...length }).end();
+      return;
     }
     const { status, start, end } = choice;
     // Some embedded clients compare these header names case-sensitively.

@@ -112,7 +112,10 @@ export class DeviceSummarizer {
   #append(property: string, period: number, summary: Summary): void {
     const { periods, summaries } = this.#columns.get(property) ?? this.#addColumn(property);
     const previous = periods.at(-1) === period ? summaries.at(-1) : undefined;
-    if (previous !== undefined) return joinSummaries(previous, summary);
+    if (previous !== undefined) {
+      joinSummaries(previous, summary);
+      return;
+    }
     periods.push(period);
     summaries.push(summary);
     this.#summaries += 1;

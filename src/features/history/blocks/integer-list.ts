@@ -153,7 +153,10 @@ function writeGroup(writer: ByteWriter, integers: Float64Array, start: number, e
 
 function readGroup(reader: ByteReader, integers: number[], start: number, end: number): void {
   const width = reader.u8();
-  if (width > widthMax) return reader.fail();
+  if (width > widthMax) {
+    reader.fail();
+    return;
+  }
   let bits = 0;
   let bufferedBits = 0;
   if (width <= partBits) {

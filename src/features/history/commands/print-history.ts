@@ -39,7 +39,10 @@ export function noteCompleteness(
 export function printQueryResult(runtime: CommandRuntime, result: HistoryAnswer, zone: string | undefined): void {
   noteCompleteness(runtime, result);
   const [first] = result.series;
-  if (first === undefined) return runtime.hint('no readings match');
+  if (first === undefined) {
+    runtime.hint('no readings match');
+    return;
+  }
   const rows = [...resultToRows(result)];
   if (runtime.json) {
     for (const row of rows) runtime.print(row, []);

@@ -223,7 +223,10 @@ export class DatabaseReader {
 
   async #summarize(query: StoreQuery, stretch: Stretch, found: SummaryIndex): Promise<void> {
     const rows = await this.#querySummaries(query, stretch);
-    if (rows === undefined) return this.#summarizeHalves(query, stretch, found);
+    if (rows === undefined) {
+      await this.#summarizeHalves(query, stretch, found);
+      return;
+    }
     const inexact = new Map<string, Set<string>>();
     for (const row of rows) {
       if (this.#isExact(row, query)) continue;

@@ -267,7 +267,10 @@ export class HeldDevices {
     const { kind, reason } = refusal;
     if (kind !== 'refused' && kind !== 'too-large') throw new ClusterError('unavailable', reason);
     const half = changes.length >> 1;
-    if (half === 0) return this.#parts.pending.owner.deadLetter({ topic: heldTopic, value: changes[0] }, kind, reason);
+    if (half === 0) {
+      await this.#parts.pending.owner.deadLetter({ topic: heldTopic, value: changes[0] }, kind, reason);
+      return;
+    }
     await this.#write(changes.slice(0, half));
     await this.#write(changes.slice(half));
   }

@@ -380,7 +380,8 @@ export class Compactor {
         const { streams, partitionAt } = this.#parts;
         const origin = { index: must(streams.partition, 'a partition').index, rank: this.#ledger.manifest.rank };
         await partitionAt(targetPartition).store.rewrite({ ...devices, from: origin }, cancel);
-        return await this.#commitRewrite(rewrite, [], work);
+        await this.#commitRewrite(rewrite, [], work);
+        return;
       }
       const view = new StoreView(this.#ledger.manifest, [], this.#pages);
       const parts = this.#jobParts({ view, keepMs: this.#retention.keepMs, nowMs: cautiousMs(this.#parts.clock) });
@@ -548,13 +549,17 @@ export class Compactor {
     const planned = { view, keepMs: this.#keepMs, nowMs: cautiousMs(this.#parts.clock) };
     const [first] = job.tables;
     const estimatedBytes = findNeededBytes(job, this.#ledger.manifest, smallFileBytes);
-    if (estimatedBytes === 0) return this.#runJob(job, work, planned);
+    if (estimatedBytes === 0) {
+      await this.#runJob(job, work, planned);
+      return;
+    }
     // `isPastRetention` is true for a day that is older than the retention of raw readings.
     if (job.kind === 'settle' && isPastRetention(job.tables, planned)) {
       // Settling is the only way to delete newly flushed tables. If this job had to claim space like the others, a full
       // disk would block the very job that frees it, so it uses the check for work that frees space.
       await this.#diskSpace.checkForSpaceFreeingWork(estimatedBytes, () => this.#measureJob(job, planned));
-      return this.#runJob(job, work, planned);
+      await this.#runJob(job, work, planned);
+      return;
     }
     const claim = await this.#diskSpace.claim(
       Math.max(estimatedBytes, (first && this.#retryClaimBytes.get(first)) ?? 0),

@@ -345,7 +345,8 @@ export class HistoryLeader {
     const compactor = this.#compactor;
     const [missing] = streams.findMissing();
     if (missing !== undefined) {
-      return this.#end.cancel(new ClusterError('not-found', `stream ${streams.nameOf(missing)} was removed`));
+      this.#end.cancel(new ClusterError('not-found', `stream ${streams.nameOf(missing)} was removed`));
+      return;
     }
     compactor.hasReadInbox ||= this.#inboxReader.position >= this.#inboxEndAtStart;
     const isDeferredFlushDue =

@@ -46,7 +46,10 @@ export class HourBuilder {
   /** Adds a chunk. Chunks must be added in time order. */
   async add(columns: readonly Column[]): Promise<void> {
     await this.#pause();
-    if (this.#base === undefined) return this.#addBlock(columns);
+    if (this.#base === undefined) {
+      await this.#addBlock(columns);
+      return;
+    }
     await this.#readBaseSummaries(this.#base, new Set(columns.map(({ property }) => property)));
     // Readings before and after an existing summary go into separate blocks, so that no new summary spans an old one.
     const before = columns.map((column) =>

@@ -172,10 +172,14 @@ export class InboxReader {
     const { active, devices } = this.#compactor;
     const { topic, value } = event;
     if (topic === internalTopics.filler) return;
-    if (topic === internalTopics.write && Array.isArray(value) && value.every(isPoint)) return this.#addPoints(value);
+    if (topic === internalTopics.write && Array.isArray(value) && value.every(isPoint)) {
+      this.#addPoints(value);
+      return;
+    }
     if (topic === internalTopics.remove && typeof value === 'string') {
       active.remove(value);
-      return devices.remove(value);
+      devices.remove(value);
+      return;
     }
     const { points, entries } = this.#convertOrReport(event);
     this.#addPoints(points);
@@ -236,7 +240,10 @@ export class InboxReader {
   #applyGap({ from, to, reason, sinceMs, untilMs }: StreamGap, wasUnacknowledged: boolean): void {
     const toMs = (untilMs ?? this.#parts.clock.wallMs()) + 1;
     const fromMs = Math.min(this.findGapStart(sinceMs), toMs - 1);
-    if (reason === 'not-recorded') return this.#addUnrecorded(fromMs, toMs, wasUnacknowledged);
+    if (reason === 'not-recorded') {
+      this.#addUnrecorded(fromMs, toMs, wasUnacknowledged);
+      return;
+    }
     this.#compactor.reportLoss({ fromMs, toMs, reason: 'lost' }, `${to - from} records of its inbox are ${reason}`);
   }
 }

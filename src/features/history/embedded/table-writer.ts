@@ -82,7 +82,8 @@ export class TableWriter {
     const { sizes, today, onLost } = this.#parts;
     if (block.bytes.length > blockBytesMax) {
       const reason = `the ${this.#label.space} of ${block.device || 'all devices'} at one time take more than 15 MiB`;
-      return onLost({ fromMs: block.firstMs, toMs: block.lastMs + 1, reason: 'lost' }, reason);
+      onLost({ fromMs: block.firstMs, toMs: block.lastMs + 1, reason: 'lost' }, reason);
+      return;
     }
     const day = this.#day ?? block.day;
     if (day !== block.day || this.#pageBytes >= sizes.pageBytes) {

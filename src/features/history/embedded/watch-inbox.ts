@@ -17,7 +17,10 @@ export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clo
   const stop = onGrid(clock, periodMs, () => {
     const log = streams.streams.local?.findLog(streams.nameOf('inbox'));
     const fraction = log === undefined ? 0 : log.bytesFrom(log.first) / bytesMax;
-    if (fraction < warnFraction) return clearWarning?.();
+    if (fraction < warnFraction) {
+      clearWarning?.();
+      return;
+    }
     clearWarning = health.raise({
       kind: 'at-risk',
       subject: `the inbox of history ${streams.history}`,

@@ -82,7 +82,10 @@ function addFields(readings: Readings, prefix: string, fields: Fields): void {
 
 function addValue(readings: Readings, path: string, raw: unknown): void {
   const value = findStorable(toValue(raw));
-  if (value === undefined) return drop(readings, `${JSON.stringify(path)} ${badValueReason}`);
+  if (value === undefined) {
+    drop(readings, `${JSON.stringify(path)} ${badValueReason}`);
+    return;
+  }
   readings.properties[path] = value;
   readings.count += 1;
 }

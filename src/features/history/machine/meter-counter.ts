@@ -113,7 +113,10 @@ export class MeterCounter {
   #estimate(summary: Summary): void {
     const { firstNumber, lastNumber, min, max, firstMs, lastMs } = summary;
     const cannotHaveRestarted = staysHigh(summary, this.#meter);
-    if (!cannotHaveRestarted && seemsToRestartOften(summary, this.#meter?.step)) return this.#addNaiveIncrease(summary);
+    if (!cannotHaveRestarted && seemsToRestartOften(summary, this.#meter?.step)) {
+      this.#addNaiveIncrease(summary);
+      return;
+    }
     this.#addReading(firstMs, firstNumber);
     if (!cannotHaveRestarted) this.#addReading(firstMs, max);
     // If neither the first nor the last number is near the minimum, both may be spikes.
@@ -153,7 +156,8 @@ export class MeterCounter {
     if (meter === undefined) {
       this.#resetMeter(number);
       this.#run.add(number);
-      return this.#increase.add(period, 0);
+      this.#increase.add(period, 0);
+      return;
     }
     this.#forgetPastIfSteady(meter, period, number);
     this.#run.add(number, count);

@@ -100,7 +100,8 @@ export class SeriesCalculator {
   add(summary: Summary): void {
     if (summary.count === 2) {
       this.add(startSummary(summary.firstMs, summary.first));
-      return this.add(startSummary(summary.lastMs, summary.last));
+      this.add(startSummary(summary.lastMs, summary.last));
+      return;
     }
     const isIncreaseExact = this.#meter?.add(summary) ?? true;
     const isTimeWeightedExact = (this.#timeWeighted?.add(summary) ?? true) || !this.#needs.everyChange;

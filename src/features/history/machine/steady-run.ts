@@ -44,7 +44,10 @@ export class SteadyRun {
 
   /** Adds a summary conservatively: the run never gets longer than it would with the single readings. */
   addSummary(summary: Summary): void {
-    if (!isRising(summary)) return this.end();
+    if (!isRising(summary)) {
+      this.end();
+      return;
+    }
     this.add(summary.firstNumber);
     this.add(summary.lastNumber, summary.numbers - 1);
   }

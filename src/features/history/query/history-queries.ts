@@ -368,7 +368,10 @@ export class HistoryQueries {
           knownDevices ?? (await chooseDevices(context, { ...request, history: catchAll.name })).parts[0]?.devices;
         if (devices === undefined) return;
         for await (const [point] of catchAll.open().readPoints({ ...range, devices, properties: undefined }, cancel)) {
-          if (point !== undefined) return void notes.add(toMovedNote(catchAll, productOf(point.device)));
+          if (point !== undefined) {
+            notes.add(toMovedNote(catchAll, productOf(point.device)));
+            return;
+          }
         }
       };
       await within(this.#deps.clock, movedCheckTimeoutMs, checkMoved()).catch((error: unknown) =>

@@ -186,7 +186,10 @@ export class JournaledQueue {
   }
 
   #apply([key, expected, , next, body]: SentChange): void {
-    if (next === 'unknown') return this.#delete(key);
+    if (next === 'unknown') {
+      this.#delete(key);
+      return;
+    }
     const record = next === 'ended' ? findEnded(body) : findRun(body);
     if (record === undefined) throw new ClusterError('incompatible', 'a run has an unknown format: upgrade this node');
     const before = this.queue.get(toQueueKey(key, expected === 'ended'));

@@ -76,7 +76,10 @@ export class JobBoard {
    * add those to count all runs.
    */
   add(entry: RegistryEntry): void {
-    if (entry.path.startsWith(this.#root)) return this.#set(entry.path, entry);
+    if (entry.path.startsWith(this.#root)) {
+      this.#set(entry.path, entry);
+      return;
+    }
     const head = findEndedHead(entry);
     if (head !== undefined) this.queue.set(head);
   }

@@ -261,7 +261,10 @@ export class QueueLeader {
   /** Releases due runs, assigns runs to polls, deletes old runs, and sets the timer for the next step. */
   #step(): void {
     const { journal } = this;
-    if (!journal.isOpen) return this.close();
+    if (!journal.isOpen) {
+      this.close();
+      return;
+    }
     const { memory: machine } = journal;
     const { clock } = this.#deps;
     machine.release(machine.queue.findDue(dueNowMs(clock), runsPerStep));

@@ -93,7 +93,10 @@ export class StreamRuns {
     const [, expected] = change;
     const result = await new Promise<ChangeResult | undefined>((resolve, reject) => {
       const queue = expected === 'claimed' ? this.#unsentOutcomes : this.#unsent;
-      if (queue.length >= unsentMax) return resolve('full');
+      if (queue.length >= unsentMax) {
+        resolve('full');
+        return;
+      }
       queue.push({ change, resolve, reject });
       if (!this.#isSending) void this.#send();
     });

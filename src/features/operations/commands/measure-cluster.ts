@@ -33,7 +33,10 @@ export async function measureCluster(
       }
     }
   }
-  if (targets.mqtt === undefined) return terminal.note('give --mqtt HOST:PORT to measure the broker too');
+  if (targets.mqtt === undefined) {
+    terminal.note('give --mqtt HOST:PORT to measure the broker too');
+    return;
+  }
   const [from = '', to = from] = targets.mqtt.split(',');
   const text = runtime.readEnv('SCALEBUS_MQTT_LOGIN');
   const [user] = Object.entries(readSecretPairs(text === undefined ? [] : [text], 'user'));

@@ -442,13 +442,25 @@ export class RolloutMachine {
   }
 
   #onWaitingDeviceChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
-    if (snapshot === undefined) return this.#backOff(row);
-    if (snapshot.leftBecause !== undefined) return this.#finishRow(row, 'skipped', snapshot.leftBecause);
+    if (snapshot === undefined) {
+      this.#backOff(row);
+      return;
+    }
+    if (snapshot.leftBecause !== undefined) {
+      this.#finishRow(row, 'skipped', snapshot.leftBecause);
+      return;
+    }
     if (this.#cedeToNewer(row, snapshot.newer)) return;
     // If the device connected during the check, it stays online and is checked again soon.
-    if (!snapshot.isOnline) return this.rows.change(row, { isOnline: row.hasReconnected });
+    if (!snapshot.isOnline) {
+      this.rows.change(row, { isOnline: row.hasReconnected });
+      return;
+    }
     this.rows.change(row, { isOnline: true });
-    if (this.#environment.hasOpenOrder(row.device)) return this.#backOff(row);
+    if (this.#environment.hasOpenOrder(row.device)) {
+      this.#backOff(row);
+      return;
+    }
     this.#evaluateWave();
     if (this.blockedReason !== undefined || this.#countCapacity() <= 0) return;
     const nowMs = this.#environment.nowMs();
@@ -462,17 +474,24 @@ export class RolloutMachine {
 
   #onUpdatingDeviceChecked(row: DeviceRow, snapshot: DeviceSnapshot | undefined): void {
     const nowMs = this.#environment.nowMs();
-    if (snapshot === undefined) return this.#scheduleCheck(row, nowMs);
+    if (snapshot === undefined) {
+      this.#scheduleCheck(row, nowMs);
+      return;
+    }
     for (const progress of snapshot.progress) {
       if (progress.orderId !== undefined || progress.atMs >= row.orderedMs) this.onProgress(row, progress);
     }
     if (!isOpen(row)) return;
-    if (this.#hasStoppedRetrying(row, snapshot, nowMs)) return this.#finishRow(row, 'failed', noReason);
+    if (this.#hasStoppedRetrying(row, snapshot, nowMs)) {
+      this.#finishRow(row, 'failed', noReason);
+      return;
+    }
     // A device that has reconnected during the check gets another one first, because it may report the new version.
     if (nowMs >= row.deadlineMs && !row.hasReconnected) {
       const reason =
         row.orderReceived === 'yes' ? `it was still ${row.state} at its deadline` : 'it has not answered its order';
-      return this.#finishRow(row, 'failed', reason);
+      this.#finishRow(row, 'failed', reason);
+      return;
     }
     this.#resendOrWait(row, snapshot, nowMs);
   }

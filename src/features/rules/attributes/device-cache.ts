@@ -204,7 +204,10 @@ export class DeviceCache {
     if (entry === undefined) return;
     const [connectionKey, version] = [toConnectionKey(event), Number(readField(event, 'version'))];
     // A known device that is now `unknown` may have been removed, together with its values.
-    if (readField(event, 'state') === 'unknown' && connectionKey !== entry.place) return this.#delete(name);
+    if (readField(event, 'state') === 'unknown' && connectionKey !== entry.place) {
+      this.#delete(name);
+      return;
+    }
     const hasDesiredChanged = readField(readField(event, 'wanted'), 'version') !== entry.wantedVersion;
     // A version that does not increase means that events arrived out of order, so the entry is not trusted either.
     entry.isOutdated ||= connectionKey === entry.place || hasDesiredChanged || !(version > entry.version);

@@ -61,7 +61,9 @@ export class PeerQueries implements RuleQueries {
 
   serve(role: string, reply: (events: Uint8Array) => ChangeQueryResult): Unlisten {
     this.#roles.set(role, reply);
-    return () => void (this.#roles.get(role) === reply && this.#roles.delete(role));
+    return () => {
+      if (this.#roles.get(role) === reply) this.#roles.delete(role);
+    };
   }
 
   findOwner(role: string, key: string): string | undefined {

@@ -272,7 +272,10 @@ export class PastRule {
 
   #onOutput(output: RuleMessage, isFired: boolean): void {
     if (isFired) this.monitor.fired(output);
-    if (this.rule.plan.alarm !== undefined && isAlarm(output.output)) return this.alarms.take(output.output);
+    if (this.rule.plan.alarm !== undefined && isAlarm(output.output)) {
+      this.alarms.take(output.output);
+      return;
+    }
     // Skip the actions for a window that began before the run. It is incomplete, and storing its result would replace
     // the correct one in the history. An output that is not a window has no start, and the comparison with `NaN` lets
     // it pass.

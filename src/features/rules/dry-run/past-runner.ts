@@ -68,7 +68,9 @@ export class PastRunner {
 
   constructor(setup: PastRunnerSetup) {
     const { node, clock, edited, stored, fromMs, toMs, storesReadings: fills, bytesMax } = setup;
-    const note = (text: string): void => void (this.#notes.size < notesMax && this.#notes.add(text));
+    const note = (text: string): void => {
+      if (this.#notes.size < notesMax) this.#notes.add(text);
+    };
     const versions = stored === undefined ? [edited.rule] : [edited.rule, stored.rule];
     this.#setup = setup;
     this.#notes = new Set(setup.notes);

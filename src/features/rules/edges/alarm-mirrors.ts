@@ -121,10 +121,14 @@ class AlarmMirrors {
   #receive(mirror: Mirror, message: unknown): void {
     const [kind, id] = [readField(message, 'kind'), readField(message, 'id')];
     const response = typeof id === 'number' ? mirror.responses.get(id) : undefined;
-    if (kind === 'result') return response?.resolve(readField(message, 'value'));
+    if (kind === 'result') {
+      response?.resolve(readField(message, 'value'));
+      return;
+    }
     if (kind === 'error') {
       const [code, text] = [String(readField(message, 'code')), String(readField(message, 'text')).slice(0, 500)];
-      return response?.reject(new ClusterError(isErrorCode(code) ? code : 'remote', withoutCode(text)));
+      response?.reject(new ClusterError(isErrorCode(code) ? code : 'remote', withoutCode(text)));
+      return;
     }
     if (kind === 'alarms') this.#update(mirror, message);
   }
@@ -211,7 +215,8 @@ class AlarmMirrors {
     const { rule, key, edge = '', device = '' } = atEdge;
     if (own.seen) {
       const command = { wish: 'acknowledge', rule, key, id: toIdAtEdge(atEdge), by: own.by, note: own.note } as const;
-      return void (await this.#relay(edge, { kind: 'change', command }));
+      await this.#relay(edge, { kind: 'change', command });
+      return;
     }
     // Only an edge that may report for a device can end the reminders about it.
     const principal = this.#mirrors.get(edge)?.edge;

@@ -72,7 +72,10 @@ export class RuleMessages implements StepMessages {
   /** Switches to the version that is now running. If it has no `notify` step, the queued messages are dropped. */
   async use(steps: NotifySteps): Promise<void> {
     this.#notifySteps = steps;
-    if (steps.senders.size > 0 || this.#queue === undefined) return this.#queue?.retryNow();
+    if (steps.senders.size > 0 || this.#queue === undefined) {
+      this.#queue?.retryNow();
+      return;
+    }
     // Every node with the rule gets here, and any of them may be the first to delete the queue. Each one therefore
     // fetches the number of waiting messages first, to report it. If that fails, the node that owns the queue still
     // logs how many it deletes.
@@ -145,7 +148,10 @@ export class RuleMessages implements StepMessages {
   async failed(stepMessage: StepMessage, cause: ClusterError, isLast: boolean): Promise<void> {
     const error = withoutCode(cause.message);
     if (cause.code === 'cancelled') return;
-    if (isLast) return this.#recordOutcome(stepMessage, { outcome: { state: 'failed', failures: 1, error } });
+    if (isLast) {
+      this.#recordOutcome(stepMessage, { outcome: { state: 'failed', failures: 1, error } });
+      return;
+    }
     if (this.#queue !== undefined) this.#monitor.markAsQueued(cause);
     // The alarm has changed in the meantime, so the message is obsolete.
     if (AlarmMessages.of(stepMessage.context)?.isCurrent(stepMessage.event) === false) return;

@@ -139,7 +139,10 @@ export class RunningReceiver {
   /** Compares the edges that have changed. Only one round runs at a time, so that no old list wins. Never rejects. */
   async #compareEdges(): Promise<void> {
     const { clock, logger } = this.#host.parts;
-    if (this.#isComparingEdges) return this.#edgeTimer.set(clock.now() + edgeCompareMs);
+    if (this.#isComparingEdges) {
+      this.#edgeTimer.set(clock.now() + edgeCompareMs);
+      return;
+    }
     const edges = this.#changedEdges.has(undefined) ? [undefined] : [...this.#changedEdges];
     this.#changedEdges.clear();
     this.#isComparingEdges = true;

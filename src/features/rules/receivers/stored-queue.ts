@@ -470,8 +470,14 @@ export class StoredQueue {
 
   #sendDue(): void {
     const { clock } = this.#deps;
-    if (this.own === undefined || this.#deps.isSuspended()) return this.#scheduleScan(standbyMs);
-    if (clock.now() < this.#pausedUntilMs) return this.#timer.set(this.#pausedUntilMs);
+    if (this.own === undefined || this.#deps.isSuspended()) {
+      this.#scheduleScan(standbyMs);
+      return;
+    }
+    if (clock.now() < this.#pausedUntilMs) {
+      this.#timer.set(this.#pausedUntilMs);
+      return;
+    }
     const machine = this.#getMachine();
     const { batches, nextMs } = machine.takeDue(clock.now(), this.#deps.findStepSharesMax?.());
     this.#timer.set(nextMs);

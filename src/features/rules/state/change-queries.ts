@@ -213,7 +213,10 @@ export class ChangeQueries {
     const { monitor } = this.#deps;
     const hasChange = outcomes.length < query.sentCount;
     this.#changeScore = Math.max(0, Math.min(changeScoreMax, this.#changeScore + (hasChange ? 1 : -1)));
-    if (hasChange) return this.abandon(query.key);
+    if (hasChange) {
+      this.abandon(query.key);
+      return;
+    }
     const unchanged = query.events.splice(0, query.sentCount);
     for (const { bytes } of unchanged) this.#bytes -= bytes.length;
     if (query.events.length === 0) this.#close(query);

@@ -110,11 +110,18 @@ export class KeyTimers {
     if (!placed.isServing(slot.index) || placed.isBehind?.(slot.index) === true) {
       // The slot may resume serving just before the next check. Events that waited for it must still run first.
       slot.quietUntilMs = nowMs + 1.5 * timerGraceMs;
-      return void store.wakes.add(key, nowMs + timerGraceMs / 2);
+      store.wakes.add(key, nowMs + timerGraceMs / 2);
+      return;
     }
-    if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
+    if (nowMs < slot.quietUntilMs) {
+      store.wakes.add(key, slot.quietUntilMs);
+      return;
+    }
     const waitMs = this.#findDelayedWaitMs(key, nowMs) ?? this.#findWaitMs(nowMs, mayYield);
-    if (waitMs > 0) return void store.wakes.add(key, nowMs + waitMs);
+    if (waitMs > 0) {
+      store.wakes.add(key, nowMs + waitMs);
+      return;
+    }
     const state = store.find(slot, key);
     // Entries of the timer queue are never cancelled, so this one may be stale.
     if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;

@@ -230,7 +230,10 @@ export class Outbox {
   adopt(slot: OwnedSlot, record: Uint8Array): void {
     const stored = this.#read(record);
     const { 0: key, 1: number, 2: output } = stored;
-    if (!isHeldOutput(output)) return this.#addUnconfirmed(slot, stored, record);
+    if (!isHeldOutput(output)) {
+      this.#addUnconfirmed(slot, stored, record);
+      return;
+    }
     slot.outputCount = Math.max(slot.outputCount, number + 1);
     this.backlog.adopt(slot, key, number, output);
   }

@@ -187,7 +187,10 @@ export class PresentState {
       this.#alarmPatternTexts.length > 0 && this.#backfilledSlots?.has(slot) !== true;
     const isDue =
       isLast || this.#failureCount > 0 || this.#backfilledSlots === undefined || [...owned.keys()].some(isNew);
-    if (this.#mustWait() || !isDue) return this.#schedule(firstRoundMs);
+    if (this.#mustWait() || !isDue) {
+      this.#schedule(firstRoundMs);
+      return;
+    }
     if (isLast) this.#stopDeferringEvents();
     const isDone = await this.#attempt(async () => {
       await this.#fillJoins();
@@ -199,11 +202,17 @@ export class PresentState {
         throw new ClusterError('unavailable', 'some keys had no owner');
       }
     });
-    if (!isDone) return this.#schedule(retryPauseMs(clock, retryPolicy, this.#lastError, this.#failureCount));
+    if (!isDone) {
+      this.#schedule(retryPauseMs(clock, retryPolicy, this.#lastError, this.#failureCount));
+      return;
+    }
     this.#backfilledSlots = new Set(owned.keys());
     this.#forgetFailures();
     // The rule may have been paused during the round.
-    if (!isLast || keyed.state.isPaused) return this.#schedule(firstRoundMs);
+    if (!isLast || keyed.state.isPaused) {
+      this.#schedule(firstRoundMs);
+      return;
+    }
     this.#stopTrackingReports();
     this.#awaitEdges();
   }

@@ -75,7 +75,8 @@ class CommandNode implements RuleNode {
       this.#monitor?.skippedCommand(name, `${device.product}/${device.id}`);
       const error = 'the command was skipped, because its cause has waited at an edge and is outdated';
       this.#publishResult(message, { ...describeCommand(), ok: false, code: 'not-executed', error });
-      return output({ ...message, value: { status: 'skipped' } });
+      output({ ...message, value: { status: 'skipped' } });
+      return;
     }
     const send = (): Promise<CommandOutcome> => this.#send(withStepId(this.#context, message), device, name, input);
     // A command that may be left to the other side is counted only when that is decided.
@@ -92,7 +93,8 @@ class CommandNode implements RuleNode {
     }
     if (result === undefined) {
       this.#monitor?.leftCommand(name, `${device.product}/${device.id}`);
-      return output({ ...message, value: { status: 'skipped' } });
+      output({ ...message, value: { status: 'skipped' } });
+      return;
     }
     if (isOnBothSides) counters.commands += 1;
     const isReplied = result.status === 'replied';

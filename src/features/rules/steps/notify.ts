@@ -112,7 +112,9 @@ class NotifyStep implements RuleNode {
       path,
       name: typeof name === 'string' ? name : undefined,
       send: (event, text, key, to) =>
-        this.#withinLimit(key, async () => void (await settings.send(context, event, text, to))),
+        this.#withinLimit(key, async () => {
+          await settings.send(context, event, text, to);
+        }),
       needsVariable: (variable) => ['key', 'item', 'alarm'].includes(variable) || sending.includes(variable),
     });
   }

@@ -177,7 +177,10 @@ export class LiveTotal {
       // `order` is the position of the report among those of its device. With it, the table ignores a report that
       // arrives after a newer one.
       const order = findOrder({ topic, value, headers }, this.#deps.clock.wallMs());
-      if (topic.endsWith(reportEnd)) return this.#table.addReport(device, value, timeMs, order);
+      if (topic.endsWith(reportEnd)) {
+        this.#table.addReport(device, value, timeMs, order);
+        return;
+      }
       // Any other subscribed topic announces the removal of the device.
       this.#changedDuringRead?.add(device);
       this.#table.remove(device, timeMs);

@@ -138,7 +138,10 @@ export class LogStateStore implements StateStore, TableOwner {
 
   /** Puts or deletes one key on behalf of a table. */
   change(table: string, key: string, value: Uint8Array | undefined): void {
-    if (this.#isFull) return this.write([value === undefined ? { table, key } : { table, key, value }]);
+    if (this.#isFull) {
+      this.write([value === undefined ? { table, key } : { table, key, value }]);
+      return;
+    }
     this.#beginChange();
     writeChange(this.#encoder, table, key, value);
     this.#apply(table, key, value, this.#append(this.#needsFreeSpace(table, key, value) ? 'free' : 'reserve'));

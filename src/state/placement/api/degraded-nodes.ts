@@ -221,7 +221,10 @@ export class DegradedNodes {
   /** A node begins to hand over only when it is avoided, so its time for that counts from then. */
   #trackAvoided(): void {
     const starved = this.listStarvedPeers();
-    if (starved.length === 0) return this.#avoidedSince.clear();
+    if (starved.length === 0) {
+      this.#avoidedSince.clear();
+      return;
+    }
     const now = this.#host.environment.clock.now();
     const avoided = this.findAvoided(() => this.#listStorageNodes()).filter((name) => starved.includes(name));
     this.#avoidedSince = new Map(avoided.map((name) => [name, this.#avoidedSince.get(name) ?? now]));

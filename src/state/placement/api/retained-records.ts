@@ -66,7 +66,10 @@ export class RetainedRecords {
       headTableOf(role),
     ];
     if (endedRevision === undefined) return;
-    if (this.isHidden(role)) return this.#archive(role, endedRevision);
+    if (this.isHidden(role)) {
+      this.#archive(role, endedRevision);
+      return;
+    }
     // A rollback has restored the role, and may have gone back further. For example, revision 5 deletes a rule, 6
     // creates it again and thereby archives the tables of 5, and 7 deletes it again. A rollback to 4 must restore the
     // archive of 5, and archive the current tables under 7.

@@ -71,7 +71,8 @@ export function reportUnowned(host: FeatureHost, search: TenantSearch, role: Pla
     if (seen.has(slot)) continue;
     seen.add(slot);
     if (running?.findOwner?.(role.name, `${key}`) === undefined) {
-      return search.markIncomplete(`slots of ${role.name} have no owner`);
+      search.markIncomplete(`slots of ${role.name} have no owner`);
+      return;
     }
   }
 }

@@ -567,11 +567,15 @@ export class RoleMachine {
     // A running method must not outlast the session, and only releasing the slot aborts it.
     const isRunning = context.effects.isRunning?.(slot.index) === true;
     if (!isRetained || isMoving || isRunning || this.#isReplaced(slot, ownership)) {
-      return this.#releaseAsLost(slot, ownership);
+      this.#releaseAsLost(slot, ownership);
+      return;
     }
     this.#failOverdue(ownership);
     renewClaim(context, slot, ownership, (isWritten) => {
-      if (!isWritten) return this.#releaseAsLost(slot, ownership);
+      if (!isWritten) {
+        this.#releaseAsLost(slot, ownership);
+        return;
+      }
       confirmChanges(context, ownership);
       if (ownership.handover === undefined) context.effects.resume(slot.index);
     });
@@ -676,7 +680,8 @@ export class RoleMachine {
   #onFollow(slot: SlotState, from: string, message: { readonly term: Term; readonly attempt: number }): void {
     const { effects, now } = this.context;
     if (slot.promised !== undefined && compareTerms(slot.promised, message.term) > 0) {
-      return effects.send(from, { kind: 'refused', slot: slot.index, term: slot.promised });
+      effects.send(from, { kind: 'refused', slot: slot.index, term: slot.promised });
+      return;
     }
     // Two owners meet after a partition. The state that this one has only in memory must be in the merge too.
     if (this.isServing(slot.index, now) && slot.ownership?.strict === undefined) effects.flush?.(slot.index);

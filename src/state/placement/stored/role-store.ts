@@ -245,7 +245,10 @@ export class RoleStore {
 
   #flush(): void {
     if (this.#isClosed) return;
-    if (!this.#hasCapacity()) return this.#postponeFlush();
+    if (!this.#hasCapacity()) {
+      this.#postponeFlush();
+      return;
+    }
     this.#waitingForSpaceSince = undefined;
     const plan = new WritePlan();
     if (!this.#isMetadataStored) {

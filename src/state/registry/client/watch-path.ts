@@ -28,7 +28,10 @@ export function watchPath(context: ClientContext, path: string, afterRevision?: 
       failed: (error) => {
         const needsSnapshot = error.code === 'compacted' && afterRevision === undefined;
         if (needsSnapshot) lastRevision = undefined;
-        if (!needsSnapshot && !isTransient(error)) return subscriber.error(error);
+        if (!needsSnapshot && !isTransient(error)) {
+          subscriber.error(error);
+          return;
+        }
         const pauseMs = retryPauseMs(clock, { budget: 'watches', pause: retryMs }, error);
         clock.setTimer(after(clock.now(), pauseMs), start);
       },

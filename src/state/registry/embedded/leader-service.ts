@@ -56,7 +56,10 @@ export class LeaderService {
 
   propose(caller: Caller, batch: CommandBatch, bytes: Uint8Array): void {
     const { store } = this.#state;
-    if (!isNearlyFull(store)) return this.#append(caller, batch, bytes);
+    if (!isNearlyFull(store)) {
+      this.#append(caller, batch, bytes);
+      return;
+    }
     // A voter of 0.3.0 cannot read an exempt commit.
     const others = this.#machine.log.voters.filter(({ id }) => id !== this.#voterId);
     const mayExempt = this.#deps.canReadExemptCommits(others.map(({ address }) => address));

@@ -113,7 +113,10 @@ export class VoterPeers {
   send(address: string | undefined, { group, envelope }: PeerMessage): void {
     const { to } = envelope;
     const requestChannel = this.#requestChannels.get(to);
-    if (isResponse(envelope)) return requestChannel?.send(this.#encode(group, envelope));
+    if (isResponse(envelope)) {
+      requestChannel?.send(this.#encode(group, envelope));
+      return;
+    }
     const now = this.#deps.clock.now();
     if (!this.#pendingSince.has(to)) this.#pendingSince.set(to, now);
     if (!this.#outgoingPendingSince.has(to)) this.#outgoingPendingSince.set(to, now);

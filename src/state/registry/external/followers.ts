@@ -65,10 +65,8 @@ export class Followers {
 
   #advance(cursor: Cursor, { start, end, history }: HistoryPage): void {
     if (cursor.revision < start) {
-      return this.#fail(
-        cursor,
-        new ClusterError('compacted', `the changes after revision ${cursor.revision} are gone`),
-      );
+      this.#fail(cursor, new ClusterError('compacted', `the changes after revision ${cursor.revision} are gone`));
+      return;
     }
     for (const { revision, changes } of history) {
       const matching = revision > cursor.revision ? changes.filter(({ path }) => isWithin(path, cursor.path)) : [];

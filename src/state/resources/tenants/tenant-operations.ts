@@ -114,9 +114,13 @@ async function showRemoval(
     runtime.hint(
       `the removal deletes its usage too, so fetch that first: scalebus tenant usage ${firstReport.name} --csv`,
     );
-    return runtime.hint('nothing was changed; add --yes to delete all this for good');
+    runtime.hint('nothing was changed; add --yes to delete all this for good');
+    return;
   }
-  if (!input.wait) return runtime.hint(`the nodes remove it now; see scalebus tenant info ${firstReport.name}`);
+  if (!input.wait) {
+    runtime.hint(`the nodes remove it now; see scalebus tenant info ${firstReport.name}`);
+    return;
+  }
   const shown = new Set(firstReport.obstacles);
   let report = firstReport;
   while (report.state === 'removing') {

@@ -479,7 +479,10 @@ export class ConsumerCoordinator {
 
   /** Runs one round: expires deadlines, feeds events from the log to the machine, and sends its deliveries. */
   #run(): void {
-    if (this.#finishListeners !== undefined) return this.#finishListeners.tell();
+    if (this.#finishListeners !== undefined) {
+      this.#finishListeners.tell();
+      return;
+    }
     if (this.#isStopped || this.#isStoringAttempts || this.#endPause !== undefined) return;
     const now = this.#now();
     this.#machine.tick(now, this.#effects);
@@ -543,7 +546,10 @@ export class ConsumerCoordinator {
 
   async #deadLetter(sequence: number, attempt: number, reason: string, hasCrashed: boolean): Promise<void> {
     const record = this.#reader.records.get(sequence);
-    if (record === undefined || !this.#isRunning()) return this.#clearDeadLetterWarning?.();
+    if (record === undefined || !this.#isRunning()) {
+      this.#clearDeadLetterWarning?.();
+      return;
+    }
     if (this.#lastDeadLetters !== undefined) return;
     const { logger, clock, stream } = this.#parts;
     this.#deadLettersInProgress += 1;

@@ -140,7 +140,10 @@ export class MemberSession implements LocalMember {
     for (let [first] = this.#queue; first !== undefined; [first] = this.#queue) {
       if (this.#isDecoding || this.#user.isFull === true) return;
       if (first.turn === 'needed') turns.request(this);
-      if (first.turn === 'needed' || (first.turn === undefined && turns.isPaused)) return this.#scheduleRenewal();
+      if (first.turn === 'needed' || (first.turn === undefined && turns.isPaused)) {
+        this.#scheduleRenewal();
+        return;
+      }
       const chunk = first.slices.next().value;
       if (chunk === undefined) this.#queue.shift();
       // `turnBytes` is what may be decoded in one turn of the event loop, which is unrelated to exclusive turns.

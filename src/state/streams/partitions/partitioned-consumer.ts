@@ -64,7 +64,9 @@ export class PartitionedConsumer implements StreamConsumer {
       const partitionConcurrency = Math.max(1, Math.floor((concurrencyMax + partition) / partitions.length));
       return consumer.handle(run, { ...options, concurrencyMax: partitionConcurrency, onError: reportFirstError });
     });
-    return async () => void (await Promise.all(stops.map((stop) => stop())));
+    return async () => {
+      await Promise.all(stops.map((stop) => stop()));
+    };
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Delivery, undefined> {

@@ -242,7 +242,10 @@ export class PartitionedStreams {
     const coordinator = marked ?? partitions.find(({ place }) => place.present);
     if (coordinator?.place.home !== this.#parts.self || this.#unlisten === undefined) return;
     await this.forgetRemoved(group);
-    if (this.isBeingRemoved(group)) return this.remove(group);
+    if (this.isBeingRemoved(group)) {
+      await this.remove(group);
+      return;
+    }
     if (this.#parts.local?.definitionOf(coordinator.name) === undefined || this.findMissing(group).length === 0) return;
     this.#parts.logger.warn('no node has some partitions of a stream, so they are made empty', { stream: group });
     await this.createMissing(group);

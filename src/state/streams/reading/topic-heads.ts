@@ -73,7 +73,10 @@ export class TopicHeads implements StreamIndex {
     const key = shortenKey(topic);
     this.#updateLookUpResult(key, sequence);
     const indexed = this.#sequences.get(key);
-    if (indexed !== undefined) return this.#sequences.replace(key, Math.max(indexed, sequence));
+    if (indexed !== undefined) {
+      this.#sequences.replace(key, Math.max(indexed, sequence));
+      return;
+    }
     // During the initial scan, a newer record of this topic may already have been appended and evicted. Indexing the
     // older record would make it look like the newest one, so leave the topic to a look-up.
     if (sequence < this.#newestEvicted && this.#evictedTopics?.mayHave(key) === true) return;

@@ -114,7 +114,10 @@ export class RemovedStreams {
     const { self, dataNodes, peer, local } = this.#parts;
     await Promise.allSettled([localDeletion]);
     // No tombstone exists if the registry has refused the removal. The stream is then unchanged.
-    if (!this.has(id)) return localDeletion;
+    if (!this.has(id)) {
+      await localDeletion;
+      return;
+    }
     const responses = new Map<string, DropResponse | undefined>();
     const removal = { stream, id, ...this.find(id) };
     const notify = async (node: string): Promise<unknown> => responses.set(node, await peer(node).drop(removal));

@@ -497,7 +497,10 @@ export class StreamReplica {
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
     const others = await queryOtherReplicas(this.row, this.#candidate, this.#parts, unresponsive);
     this.#registryEntry.clearWarningIfOutdated(others);
-    if (others.removals.length > 0) return this.#removeUnlessInUse(selectBestTombstones(others.removals, this.row));
+    if (others.removals.length > 0) {
+      await this.#removeUnlessInUse(selectBestTombstones(others.removals, this.row));
+      return;
+    }
     // For a limited time after the stream has lost its leader, wait for missing responses and let a higher-ranked
     // replica go first. The time is shorter for a strict stream if this replica `isProven`: it has had every confirmed
     // record at some time since its start, so its disk is not an old backup.

@@ -178,7 +178,10 @@ class HistoryRun {
     const { cluster, random } = this.#chaos;
     const outageMs = pickRandom(random, [1000, 12_000]);
     const disk = cluster.disk(name);
-    if (kind === 'slowDisk' || kind === 'flapping') return this.#degrade(kind, name);
+    if (kind === 'slowDisk' || kind === 'flapping') {
+      await this.#degrade(kind, name);
+      return;
+    }
     if (kind === 'fullDisks' || kind === 'pauses' || kind === 'stops') this.#chaos.count(kind);
     if (kind === 'fullDisks') disk.faults.totalBytes = disk.names.usedBytes + random.below(300);
     else if (kind === 'pauses') cluster.network.machine(name).loop.stall(outageMs, 'timer');

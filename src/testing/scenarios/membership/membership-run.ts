@@ -136,29 +136,41 @@ export class MembershipRun {
     addCount(this.#counts, kind);
     switch (kind) {
       case 'loss':
-        return network.faults.setEverywhere({ lossPercent: this.#random.below(40) });
+        network.faults.setEverywhere({ lossPercent: this.#random.below(40) });
+        return;
       case 'partition':
-        return this.#partition();
+        this.#partition();
+        return;
       case 'cut':
-        return network.faults.cut(host, findRandom(this.#random, [...this.#machineByNode.values()]) ?? '');
+        network.faults.cut(host, findRandom(this.#random, [...this.#machineByNode.values()]) ?? '');
+        return;
       case 'heal':
-        return network.faults.heal();
+        network.faults.heal();
+        return;
       case 'crash':
-        return this.#crash();
+        this.#crash();
+        return;
       case 'restart':
-        return this.#restart();
+        await this.#restart();
+        return;
       case 'leave':
-        return this.#leave();
+        await this.#leave();
+        return;
       case 'stall':
-        return network.machine(host).loop.stall(durationMs, findRandom(this.#random, phases) ?? 'timer');
+        network.machine(host).loop.stall(durationMs, findRandom(this.#random, phases) ?? 'timer');
+        return;
       case 'pause':
-        return network.machine(host).loop.pause(durationMs);
+        network.machine(host).loop.pause(durationMs);
+        return;
       case 'io-block':
-        return network.machine(host).loop.blockIo(durationMs);
+        network.machine(host).loop.blockIo(durationMs);
+        return;
       case 'metadata':
-        return this.#changeMetadata(host);
+        this.#changeMetadata(host);
+        return;
       case 'evidence':
-        return this.#reportLinkEvidence(host);
+        this.#reportLinkEvidence(host);
+        return;
     }
   }
 

@@ -93,8 +93,14 @@ export class UpdatingDevice {
     const { fleet, checker } = this.#world;
     const command: unknown = JSON.parse(bytesToText(payload));
     const [id, order] = [readField(command, 'id'), readField(command, 'input')];
-    if (topic.endsWith('/read')) return this.#publish('reply', { id, output: { firmware: this.version } });
-    if (!topic.endsWith('/firmware')) return this.#publish('reply', { id, error: 'unknown command' });
+    if (topic.endsWith('/read')) {
+      this.#publish('reply', { id, output: { firmware: this.version } });
+      return;
+    }
+    if (!topic.endsWith('/firmware')) {
+      this.#publish('reply', { id, error: 'unknown command' });
+      return;
+    }
     const orderId = String(readField(order, 'id'));
     this.orders.push(order);
     checker.onOrder(this.name, orderId, fleet.cluster.simulator.now());
@@ -117,7 +123,8 @@ export class UpdatingDevice {
     this.#later(behaviour === 'slow' ? slowMs : 600, () => {
       if (behaviour === 'fails') {
         checker.onEnd(this.name);
-        return reportProgress({ state: 'failed', error: 'wrong checksum' });
+        reportProgress({ state: 'failed', error: 'wrong checksum' });
+        return;
       }
       reportProgress({ state: 'installing' });
       this.disconnect();

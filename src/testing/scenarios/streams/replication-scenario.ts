@@ -201,7 +201,10 @@ class ReplicationRun {
       const runningReplicas = replicas.filter((name) => cluster.running.includes(name));
       // The first replica, normally the leader, is listed twice so that it is picked more often.
       const name = pickRandom(random, [...runningReplicas.slice(0, 1), ...runningReplicas]);
-      if (count === 1 && random.below(4) === 0) return this.#blockDisk(name);
+      if (count === 1 && random.below(4) === 0) {
+        await this.#blockDisk(name);
+        return;
+      }
       if (random.below(4) === 0) await this.#removeFiles(name);
       cluster.kill(name, random.below(3) === 0 ? 'silent' : 'reset');
       const diskOutcome = random.below(3);
@@ -339,9 +342,13 @@ class ReplicationRun {
     const name = pickRandom(random, names);
     const fault = random.below(13);
     if (!cluster.running.includes(name)) await cluster.settle(cluster.start(name, this.#options()));
-    else if (fault > 10) return this.#degrade(name, pickRandom(random, grayFailures));
-    else if (fault > 8) return this.#blockDisk(name);
-    else if (fault === 0) cluster.kill(name, random.below(2) === 0 ? 'reset' : 'silent');
+    else if (fault > 10) {
+      await this.#degrade(name, pickRandom(random, grayFailures));
+      return;
+    } else if (fault > 8) {
+      await this.#blockDisk(name);
+      return;
+    } else if (fault === 0) cluster.kill(name, random.below(2) === 0 ? 'reset' : 'silent');
     else if (fault === 1) cluster.failPower(...(random.below(3) === 0 ? names : [name]));
     else if (fault === 2) cluster.network.machine(name).loop.stall(random.below(12_000), 'timer');
     else if (fault === 3) await cluster.settle(cluster.stop(name));

@@ -27,7 +27,9 @@ async function start() {
   const work = (): Promise<number> => new Promise((resolve) => void running.push(() => resolve(1)));
   a.rpc.register(slow, {
     ask: work,
-    tell: async () => void (await work()),
+    tell: async () => {
+      await work();
+    },
     async *list() {
       yield await work();
     },

@@ -104,7 +104,10 @@ async function survivesRefusal(run: ContractRun): Promise<void> {
   } finally {
     await server.refuse(false);
   }
-  if (server.isPipelined !== true) return run.expectAll();
+  if (server.isPipelined !== true) {
+    await run.expectAll();
+    return;
+  }
   // The rest of that one batch is in flight, and overtakes its refused start. Both parts must keep their order.
   await run.expectSettled();
   const arrived = await run.read('first');

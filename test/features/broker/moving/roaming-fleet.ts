@@ -65,7 +65,10 @@ export class RoamingFleet {
   #look(client: SimMqttClient): void {
     const { simulator } = this.brokers.cluster;
     const now = simulator.now();
-    if (client.state === 'connected') return void this.#leftMs.delete(client);
+    if (client.state === 'connected') {
+      this.#leftMs.delete(client);
+      return;
+    }
     const leftMs = this.#leftMs.get(client) ?? now;
     this.#leftMs.set(client, leftMs);
     this.longestAwayMs = Math.max(this.longestAwayMs, now - leftMs);

@@ -100,7 +100,10 @@ describe('the search of a node for a page of devices', function search() {
         }
         const changed = new Set(names.filter((name) => !name.startsWith('p-2/') && random.below(8) === 0));
         const changing = Array.from(changed, async (name) => {
-          if (known.delete(name) && random.below(2) === 0) return void (await devices.remove(name));
+          if (known.delete(name) && random.below(2) === 0) {
+            await devices.remove(name);
+            return;
+          }
           known.add(name);
           return change(fleet, random, name);
         });

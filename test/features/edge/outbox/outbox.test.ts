@@ -24,7 +24,9 @@ function collectNumbers({ bus }: ClusterNode, group?: string): unknown[] {
 
 function collectChanges({ bus }: ClusterNode): Alarm[] {
   const changes: Alarm[] = [];
-  bus.subscribe('/alarm/leak/*', ({ value }) => void (isAlarm(value) && changes.push(value)));
+  bus.subscribe('/alarm/leak/*', ({ value }) => {
+    if (isAlarm(value)) changes.push(value);
+  });
   return changes;
 }
 

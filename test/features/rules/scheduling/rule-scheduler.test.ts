@@ -162,7 +162,10 @@ describe("long work in an operator's rule", () => {
     let calls = 0;
     const own: RuleStep<RuleValue> = {
       read: (field) => field.expression('a value'),
-      compile: (valueOf) => (message) => void [(calls += 1), valueOf(message)],
+      compile: (valueOf) => (message) => {
+        calls += 1;
+        valueOf(message);
+      },
     };
     const { bus, stats, settle } = await startRules(`{ name: r, from: /in, own: ${count} }`, {
       expressionStepsMax,

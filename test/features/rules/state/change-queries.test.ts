@@ -286,7 +286,9 @@ describe('a report that leaves an alarm active', function () {
   it('is stored while somebody watches the rule @slow', async () => {
     const { rules, cluster, report } = await start(`${head}alarm: { raise: value > 80, repeat: 1m }\nto: /out`);
     const fired: unknown[] = [];
-    rules.runner('b').watch('r', ({ outcome, message }) => void (outcome === 'fired' && fired.push(message.value)));
+    rules.runner('b').watch('r', ({ outcome, message }) => {
+      if (outcome === 'fired') fired.push(message.value);
+    });
     for (const value of [90, 91, 92]) assert.ok(await report('a', value, 1000));
     await cluster.pass(60_000);
     assert.deepEqual(fired, [92]);

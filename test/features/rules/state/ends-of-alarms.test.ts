@@ -249,7 +249,9 @@ describe('a device that is removed', () => {
     await rules.awaitStable();
     const { bus } = cluster.node('a');
     const cleared: string[] = [];
-    bus.subscribe('/alarm/r/*', ({ value }) => void ((value as Alarm).active || cleared.push((value as Alarm).key)));
+    bus.subscribe('/alarm/r/*', ({ value }) => {
+      if (!(value as Alarm).active) cleared.push((value as Alarm).key);
+    });
     for (const id of ['removed', 'kept', 'used', 'back']) await cluster.settle(devices.put(`boiler/${id}`));
     for (const id of ['removed', 'kept', 'never-known', 'back']) bus.publish(report(`boiler/${id}`), {});
     await cluster.pass(1000);

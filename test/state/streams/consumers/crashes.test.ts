@@ -185,7 +185,10 @@ describe('a consumer', () => {
     const times: number[] = [];
     const consume = async (): Promise<void> => {
       for await (const event of orders.consumer('mailer')) {
-        if (times.push(cluster.simulator.now()) === 2) return assert.equal(event.attempt, 2);
+        if (times.push(cluster.simulator.now()) === 2) {
+          assert.equal(event.attempt, 2);
+          return;
+        }
         await event.later('2m');
       }
     };

@@ -71,7 +71,9 @@ export const httpConnector: BridgeEnd = {
         else await checkHealth(settings, server, context);
         return openLink(settings, server, context);
       },
-      probe: async (server, context) => void (await checkHealth(settings, server, context)),
+      probe: async (server, context) => {
+        await checkHealth(settings, server, context);
+      },
       test: async (server, context) => {
         const response = await checkHealth(settings, server, context);
         if (response.status === 401 || response.status === 407) throw toError(response, context.clock.wallMs());

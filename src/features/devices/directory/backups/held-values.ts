@@ -119,7 +119,10 @@ export class HeldValues {
     // If the sender is already gone, no later membership change would trigger the adoption of its updates.
     if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
     if (updates.names.length + dropped.length === 0) return;
-    if (skipsSync !== true) return this.#log.add(held.updates, dropped, updates.bytes);
+    if (skipsSync !== true) {
+      await this.#log.add(held.updates, dropped, updates.bytes);
+      return;
+    }
     const logged = this.#log.add(held.updates, dropped, updates.bytes, 'written');
     // With `skipsSync`, a peer does not wait for this node's disk at all, because it suspects that the disk hangs. If
     // this node is its own backup, it waits briefly for the unsynced write, so that the values survive a crash of the

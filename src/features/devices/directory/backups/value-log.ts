@@ -172,7 +172,10 @@ export class ValueLog {
   }
 
   async #compact(): Promise<void> {
-    if (this.#isCompacting) return this.#scheduleCompaction();
+    if (this.#isCompacting) {
+      this.#scheduleCompaction();
+      return;
+    }
     this.#isCompacting = true;
     try {
       // Everything before this position can be deleted once the needed updates are rewritten.

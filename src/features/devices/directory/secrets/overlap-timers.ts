@@ -32,7 +32,8 @@ export class OverlapTimers {
     if (this.#waiting.size <= overlapsMax) return;
     for (const [oldest, waiting] of this.#waiting) {
       waiting.cancel();
-      return this.#end(oldest, waiting.overlap);
+      this.#end(oldest, waiting.overlap);
+      return;
     }
   }
 
@@ -44,7 +45,10 @@ export class OverlapTimers {
   #wait(key: string, overlap: DeviceOverlap): void {
     const clock = this.#clock;
     const leftMs = overlap.untilMs - clock.wallMs();
-    if (leftMs <= 0) return this.#end(key, overlap);
+    if (leftMs <= 0) {
+      this.#end(key, overlap);
+      return;
+    }
     const cancel = clock.setTimer(after(clock.now(), Math.min(Math.ceil(leftMs), waitMsMax)), () =>
       this.#wait(key, overlap),
     );

@@ -83,8 +83,14 @@ export class Redialer implements NetworkComponent {
     this.#isDialing = true;
     const connection = await connections.dial(address, { timeoutMs: settings.connectTimeoutMs }).catch(errorText);
     this.#isDialing = false;
-    if (typeof connection === 'string') return this.#retry(connection);
-    if (this.#accept === undefined || !this.#shouldConnect()) return connection.destroy();
+    if (typeof connection === 'string') {
+      this.#retry(connection);
+      return;
+    }
+    if (this.#accept === undefined || !this.#shouldConnect()) {
+      connection.destroy();
+      return;
+    }
     const connectedAt = clock.now();
     this.#conversation = converse(connection, this.#accept, (why) => {
       this.#conversation = undefined;

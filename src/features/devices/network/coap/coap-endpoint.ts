@@ -41,7 +41,10 @@ export class CoapEndpoint {
 
   onDatagram(from: string, bytes: Uint8Array): void {
     const packet = readPacket(bytes);
-    if (typeof packet === 'string') return this.#context.reportRefusal('malformed', from, `no CoAP message: ${packet}`);
+    if (typeof packet === 'string') {
+      this.#context.reportRefusal('malformed', from, `no CoAP message: ${packet}`);
+      return;
+    }
     const { messageId, code } = packet;
     if (packet.ack || packet.reset) {
       this.#unconfirmed.get(`${from} ${messageId}`)?.(packet.ack ? 'acknowledged' : 'reset');
@@ -65,7 +68,10 @@ export class CoapEndpoint {
         resolve(confirmation);
       };
       const send = (attemptsLeft: number, waitMs: number): void => {
-        if (attemptsLeft === 0) return finish('silent');
+        if (attemptsLeft === 0) {
+          finish('silent');
+          return;
+        }
         cancel = clock.setTimer(after(clock.now(), waitMs), () => send(attemptsLeft - 1, 2 * waitMs));
         this.#socket.send(to, bytes);
       };
@@ -95,9 +101,15 @@ export class CoapEndpoint {
       return this.#respond(from, request, response);
     };
     const response = this.#serve(from, request);
-    if (!(response instanceof Promise)) return finish(response);
+    if (!(response instanceof Promise)) {
+      finish(response);
+      return;
+    }
     this.#responses.set(key, 'open');
-    if (!request.confirmable || this.#mustStoreBeforeAck(request)) return void response.then(finish);
+    if (!request.confirmable || this.#mustStoreBeforeAck(request)) {
+      void response.then(finish);
+      return;
+    }
     // If the response is slow, an empty ACK stops the device's retransmissions, and the response follows separately
     // (section 5.2.2).
     const { clock } = this.#context;
@@ -117,7 +129,8 @@ export class CoapEndpoint {
     if (this.#isStopped) return;
     // The address of an unauthenticated client can be spoofed, so its response is not retransmitted.
     if (response.code === '4.01' || this.#unconfirmed.size >= this.#context.settings.clientsMax) {
-      return this.#respond(to, { ...request, confirmable: false }, response);
+      this.#respond(to, { ...request, confirmable: false }, response);
+      return;
     }
     void this.confirm(to, request.token, response).then((confirmation) => {
       if (confirmation !== 'silent' || this.#isStopped) return undefined;

@@ -72,7 +72,10 @@ export class CoapObserver implements CommandWatcher {
       this.#proceedLater();
     };
     const confirmation = await this.#deps.notify(command, completeStep);
-    if (confirmation === 'acknowledged') return completeStep();
+    if (confirmation === 'acknowledged') {
+      completeStep();
+      return;
+    }
     this.end();
     command.reject(
       confirmation === 'reset'

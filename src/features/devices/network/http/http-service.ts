@@ -69,14 +69,18 @@ export class HttpService implements ConnectionService {
     const { messageBytesMax, firstMessageMs } = this.#context.settings;
     stream.pendingRequests += 1;
     if (stream.pendingRequests > pipelinedMax) {
-      return this.#reject(stream, 429, 'too many requests wait on one connection');
+      this.#reject(stream, 429, 'too many requests wait on one connection');
+      return;
     }
     response.on('finish', () => {
       stream.pendingRequests -= 1;
       stream.deadline.reset(firstMessageMs);
     });
     const refuseSize = (): void => this.#reject(stream, 413, `a body has more than ${messageBytesMax} bytes`);
-    if (Number(request.headers['content-length']) > messageBytesMax) return refuseSize();
+    if (Number(request.headers['content-length']) > messageBytesMax) {
+      refuseSize();
+      return;
+    }
     const body = new ByteWindow();
     request.on('data', (chunk: Buffer) =>
       body.length + chunk.length > messageBytesMax ? refuseSize() : body.add(chunk),
@@ -134,7 +138,10 @@ export class HttpService implements ConnectionService {
   ): Promise<void> {
     const result: ResponseSlot = {};
     const outcome = await client.onMessage({ topic, payload, format, qos: 1, headers: noHeaders, response: result });
-    if (!isAccepted(outcome)) return refuse(response, outcome, result.why);
+    if (!isAccepted(outcome)) {
+      refuse(response, outcome, result.why);
+      return;
+    }
     response.statusCode = result.body === undefined ? 204 : 200;
     if (result.isBytes === true) response.setHeader('content-type', bytesType);
     else if ((result.body?.length ?? 0) > 0) this.#setContentType(response);
@@ -185,7 +192,8 @@ export class HttpService implements ConnectionService {
     if (!stream.writable) return;
     const outcome = client.onPoll(path);
     if (outcome !== 'taken') {
-      return refuse(response, outcome, 'ask for the commands of your device: /{product}/{device}/command');
+      refuse(response, outcome, 'ask for the commands of your device: /{product}/{device}/command');
+      return;
     }
     const requestedMs = waitMs ?? 1000 * Number(findQuery(request)?.get('wait') ?? Infinity);
     const stopWaiting = (): void => {

@@ -63,17 +63,24 @@ export class WebSocketService implements ConnectionService {
     const context = this.#context;
     const credentials = readCredentials(request, stream.connection, context.settings.proxies);
     const { origin, host } = request.headers;
-    if (context.settings.paused) return rejectConnection(stream, 503);
+    if (context.settings.paused) {
+      rejectConnection(stream, 503);
+      return;
+    }
     if (origin !== undefined && !this.#allowsOrigin(origin, host)) {
       context.reportRefusal(
         'notAuthorized',
         credentials.remote,
         `the option origins does not have ${origin.slice(0, 100)}`,
       );
-      return rejectConnection(stream, 403);
+      rejectConnection(stream, 403);
+      return;
     }
     const admission = await context.admit(credentialsToAttempt(credentials));
-    if (admission.kind === 'refused') return rejectConnection(stream, admission.reason === 'unavailable' ? 503 : 401);
+    if (admission.kind === 'refused') {
+      rejectConnection(stream, admission.reason === 'unavailable' ? 503 : 401);
+      return;
+    }
     this.#upgrades.options.maxPayload = context.settings.messageBytesMax;
     this.#upgrades.handleUpgrade(request, stream, head, (socket) => {
       stream.deadline.stop();

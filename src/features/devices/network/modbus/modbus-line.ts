@@ -121,7 +121,10 @@ export class ModbusLine {
       // arrive in order, so wait for one more for each request that has timed out. If no further response arrives in
       // time, the earlier ones were lost, and the last one received belongs to this request.
       const onResponse: PendingRequest['onResponse'] = (response) => {
-        if (lateResponsesExpected === 0) return finish(response);
+        if (lateResponsesExpected === 0) {
+          finish(response);
+          return;
+        }
         lateResponsesExpected -= 1;
         cancel();
         cancel = whenOverdue(clock, after(clock.now(), responseTimeoutMs), () => finish(response));

@@ -190,18 +190,25 @@ export class ModbusPoller implements DeviceClient {
       ({ device }) => device.id === job?.device.id && device.product === job.device.product,
     );
     if (job === undefined || target === undefined) {
-      return command.reject(new ClusterError('unavailable', 'no unit is this device'));
+      command.reject(new ClusterError('unavailable', 'no unit is this device'));
+      return;
     }
     this.#context.counters.sent += 1;
     for (const request of job.writes) {
       const response = await this.#line.request(target.unit, request);
-      if ('why' in response) return command.reject(failureToError(response));
+      if ('why' in response) {
+        command.reject(failureToError(response));
+        return;
+      }
     }
     const { properties, failures } = await this.#read(target, job.reads);
     this.#reportFailures(target, failures, []);
     const [failure] = failures;
     // A confirmed write has succeeded, even if the register cannot be read back.
-    if (failure !== undefined && job.writes.length === 0) return command.reject(failureToError(failure));
+    if (failure !== undefined && job.writes.length === 0) {
+      command.reject(failureToError(failure));
+      return;
+    }
     command.resolve();
     await this.#deliver({
       kind: 'reply',

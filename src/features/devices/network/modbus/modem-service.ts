@@ -38,7 +38,8 @@ export class ModemService implements ConnectionService {
     if (settings.paused) {
       this.#context.reportDrop(connection.remote, pausedMessage);
       unauthenticated.leave();
-      return connection.destroy();
+      connection.destroy();
+      return;
     }
     this.#waiting.add(connection);
     counters.connections += 1;
@@ -62,7 +63,10 @@ export class ModemService implements ConnectionService {
     };
     connection.listen({
       onBytes: (bytes) => {
-        if (handlers !== undefined) return handlers.onBytes(bytes);
+        if (handlers !== undefined) {
+          handlers.onBytes(bytes);
+          return;
+        }
         unauthenticated.addReceivedBytes(bytes.length);
         if (partialGreeting !== undefined) {
           matchGreeting(joinBytes(partialGreeting, bytes.subarray(0, greetingBytesMax)));
@@ -116,7 +120,10 @@ export class ModemService implements ConnectionService {
         : await this.#context.admit({ clientId: user ?? remote, user, password: undefined, remote, certificate });
     // The connection may have closed during the authentication.
     if (!this.#waiting.delete(connection)) return;
-    if (admission.kind === 'refused') return connection.destroy();
+    if (admission.kind === 'refused') {
+      connection.destroy();
+      return;
+    }
     // End the modem's previous connection, which a mobile network often leaves half-open.
     this.#pollers.get(modem)?.reason('taken-over', 'the modem has connected again');
     const poller = new ModbusPoller(this.#context, connection, {

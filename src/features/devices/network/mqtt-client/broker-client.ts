@@ -158,7 +158,10 @@ export class BrokerClient implements DeviceClient {
     // MQTT reason codes from 0x80 on are failures.
     const refused = this.#options.filters.filter((_, index) => (codes[index] ?? 0x80) >= 0x80);
     const why = `the broker refuses the subscription to ${refused.join(', ')}`;
-    if (refused.length === this.#options.filters.length) return this.#end('not-authorized', why);
+    if (refused.length === this.#options.filters.length) {
+      this.#end('not-authorized', why);
+      return;
+    }
     if (refused.length > 0) this.#context.reportRefusal('requestsFailed', this.remote, why);
     this.#context.counters.clients = 1;
     this.#publishOnline();
@@ -237,7 +240,8 @@ export class BrokerClient implements DeviceClient {
   /** Marks a message as handled, and acknowledges all handled messages at the head of `#unacknowledged`. */
   #finish(entry: { readonly arrival: Arrival; isDone: boolean }, outcome: MessageOutcome): void {
     if (outcome === 'retry' && entry.arrival.qos > 0) {
-      return this.#end('overloaded', 'a message was not accepted, so the broker must send it again');
+      this.#end('overloaded', 'a message was not accepted, so the broker must send it again');
+      return;
     }
     if (outcome === 'retry') this.#context.reportDrop(this.remote, `${entry.arrival.topic} was not accepted`);
     entry.isDone = true;

@@ -59,8 +59,14 @@ export class RetainedReader {
     const { clock, settings } = this.#context;
     const { dial, login, onMessage } = this.#options;
     const connection = await dial().catch(errorText);
-    if (typeof connection === 'string') return this.#fail(connection);
-    if (this.#isEnded) return connection.destroy();
+    if (typeof connection === 'string') {
+      this.#fail(connection);
+      return;
+    }
+    if (this.#isEnded) {
+      connection.destroy();
+      return;
+    }
     const client: ClientConnection<never> = new ClientConnection<never>(
       clock,
       connection,
@@ -145,8 +151,14 @@ export class RetainedReader {
     this.#hasReceivedInPeriod = false;
     this.#cancelTimer = clock.setTimer(after(clock.now(), quietMs), () => {
       if (!this.#isOwnerBusy) this.#elapsedPeriods += 1;
-      if (this.#elapsedPeriods > periodsMax) return this.#fail('they do not end');
-      if (this.#hasReceivedInPeriod || this.#isOwnerBusy) return this.#awaitQuiet();
+      if (this.#elapsedPeriods > periodsMax) {
+        this.#fail('they do not end');
+        return;
+      }
+      if (this.#hasReceivedInPeriod || this.#isOwnerBusy) {
+        this.#awaitQuiet();
+        return;
+      }
       this.#isNarrowing = this.#narrowFilters.topics >= narrowingTopicsMin;
       if (this.#isNarrowing && this.#subscribeNext()) this.#client?.flush(this.#isOwnerBusy);
       else this.stop();

@@ -63,7 +63,10 @@ export function frameConnection(
         else context.counters.dropped += 1;
         client.onAlive();
       }
-      if (error === undefined) return client.proceed();
+      if (error === undefined) {
+        client.proceed();
+        return;
+      }
       isClosed = true;
       context.reportRefusal('malformed', remote, error);
       client.onEnd('protocol');

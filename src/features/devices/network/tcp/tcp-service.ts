@@ -17,7 +17,8 @@ export function createTcpService(context: ComponentContext, accept: Accept, fram
       if (context.settings.paused) {
         context.reportDrop(connection.remote, pausedMessage);
         unauthenticated.leave();
-        return connection.destroy();
+        connection.destroy();
+        return;
       }
       const onEnd = (): void => {
         clients.delete(client);

@@ -104,7 +104,10 @@ export class DeviceUpdate {
   interrupt(nowMs: number, why: string): void {
     if (this.#state !== 'downloading') return;
     this.#failures += 1;
-    if (this.#failures >= attemptsMax) return this.#fail(`the download failed: ${why}`);
+    if (this.#failures >= attemptsMax) {
+      this.#fail(`the download failed: ${why}`);
+      return;
+    }
     this.#state = 'pausing';
     this.nextMs = nowMs + retryDelayMs(backoff, this.#failures - 1, this.#random);
   }

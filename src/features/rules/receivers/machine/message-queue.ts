@@ -438,7 +438,10 @@ export class MessageQueue {
     const message = replacement.outcome === undefined ? replacement : { ...replacement, content: undefined };
     this.#dropDeferredRetry(message);
     // The delivery status of a message without an alarm is never queried.
-    if (message.outcome !== undefined && message.alarm === undefined) return existing && this.delete(existing);
+    if (message.outcome !== undefined && message.alarm === undefined) {
+      if (existing) this.delete(existing);
+      return;
+    }
     // A replacement does not restart the wait of its group, or an alarm that keeps changing would never be sent.
     const hasWaited = existing?.group === message.group && existing.outcome === undefined;
     if (existing !== undefined) this.#remove(existing);

@@ -284,7 +284,10 @@ export class ClientMachine<Token> {
 
   #onSuback(packetId: number, granted: readonly number[]): void {
     const call = this.#subscribing.get(packetId);
-    if (call === undefined) return this.#failProtocol();
+    if (call === undefined) {
+      this.#failProtocol();
+      return;
+    }
     const results = [...call.codesByPacketId.set(packetId, granted).values()];
     if (!results.every((result) => result !== undefined)) return;
     for (const id of call.codesByPacketId.keys()) this.#subscribing.delete(id);

@@ -82,12 +82,16 @@ class SqlBackend implements RegistryBackend {
       this.#commitInTransaction(() => Promise.resolve(commits)),
     );
     this.#stops = [
-      () => void (watchedTls && watchedTls.stop()),
+      () => {
+        if (watchedTls) watchedTls.stop();
+      },
       repeatEvery(context, pollMs, () => this.#followers.poll()),
       repeatEvery(context, sweepPauseMs, () => this.#sweep()),
       // Keep these connections alive, because MySQL closes idle ones. The sweep does that for the writer.
       ...[this.#renewer, this.#reader].map((connection) =>
-        repeatEvery(context, sweepPauseMs, async () => void (await connection.run((query) => query('SELECT 1')))),
+        repeatEvery(context, sweepPauseMs, async () => {
+          await connection.run((query) => query('SELECT 1'));
+        }),
       ),
     ];
   }

@@ -336,7 +336,10 @@ export class RaftMachine {
     const { isPreVote, isTransfer } = request;
     // A voter that was partitioned must not depose a healthy leader.
     if (this.#hasLiveLeader(now) && !isTransfer && request.term > this.#term) return;
-    if (isPreVote) return this.#onPreVote(from, request, now);
+    if (isPreVote) {
+      this.#onPreVote(from, request, now);
+      return;
+    }
     if (request.term > this.#term) this.#becomeFollower(request.term, undefined, now);
     const canVoteForSender = this.#vote === from || (this.#vote === '' && this.#leader === undefined);
     const isGranted = request.term === this.#term && canVoteForSender && this.#isUpToDate(request);
@@ -350,7 +353,8 @@ export class RaftMachine {
   #onPreVote(from: string, request: VoteRequest, now: MonotonicMs): void {
     // Repeat this voter's own request, which the others may have ignored while they still had a leader.
     if (this.#hasPrecedence(from, request, now)) {
-      return this.#requestVotes({ term: request.term, isPreVote: true, isTransfer: false });
+      this.#requestVotes({ term: request.term, isPreVote: true, isTransfer: false });
+      return;
     }
     const isGranted = request.term > this.#term && this.#isUpToDate(request);
     const term = isGranted ? request.term : this.#term;

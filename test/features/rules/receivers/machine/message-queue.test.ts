@@ -12,7 +12,10 @@ function messageOf(atMs: number, active: boolean, more: Partial<QueuedMessage> =
 
 function start(...messages: readonly QueuedMessage[]) {
   const records = new Map<string, QueuedMessage>();
-  const queue = new MessageQueue((key, message) => void (message ? records.set(key, message) : records.delete(key)));
+  const queue = new MessageQueue((key, message) => {
+    if (message) records.set(key, message);
+    else records.delete(key);
+  });
   for (const message of messages) queue.add({ message, waitMs: 0 }, 0);
   return { queue, records, take: (nowMs = 0) => queue.takeDue(nowMs).batches };
 }
