@@ -1,6 +1,5 @@
 /** `npm run bench`: chooses benches, runs them, and ends with 1 when one of ours or of the limit broke. */
 import { resolve } from 'node:path';
-import { moveToMainNode } from '../scripts/tests/main-node.js';
 import { runAll, runReport } from './all.js';
 import { benches } from './catalogue.js';
 import { entries } from './contenders.js';
@@ -15,7 +14,6 @@ import { namesToText, splitTools } from './profiling-tools.js';
 import { suites } from './suites.js';
 
 // All processes of a bench are started with the program of this one, and the lines name its version.
-moveToMainNode();
 const args = process.argv.slice(2);
 /** `npm run bench -- all` runs the benches of the page, one after the other. */
 const allName = 'all';

@@ -36,7 +36,7 @@ type Exports = ReadonlyMap<string, string>;
 function exportsOf(path: string, read: ReadText): Exports {
   const text = read(path);
   if (text === undefined) throw new Error(`${path} does not exist`);
-  const file = ts.createSourceFile(path, text, ts.ScriptTarget.ES2023, true, ts.ScriptKind.TS);
+  const file = ts.createSourceFile(path, text, ts.ScriptTarget.ES2025, true, ts.ScriptKind.TS);
   const declared = new Map<string, string>();
   const exported = new Map<string, string>();
   for (const statement of file.statements) {

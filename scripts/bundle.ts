@@ -84,7 +84,7 @@ const options = {
   plugins: [builtPage, builtSchemas, builtCommit, takeOwnParts],
   format: 'esm',
   platform: 'node',
-  target: 'node20.19',
+  target: 'node26',
   metafile: true,
 } satisfies BuildOptions;
 const draft = await build({ ...options, sourcemap: false });
@@ -174,7 +174,7 @@ for (const format of ['esm', 'cjs'] as const) {
     ...small,
     entryPoints: ['src/clients/http/index.ts'],
     platform: 'node',
-    target: 'node20.19',
+    target: 'node26',
   });
   for (const output of readOutputs([...nestjs.outputFiles, ...browser.outputFiles, ...client.outputFiles], checkout)) {
     writeWithMap(output, checkout, outdir);

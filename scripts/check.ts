@@ -6,11 +6,9 @@ import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { findUnitTests } from './tests/affected.js';
 import { listChangedFiles } from './tests/changed-files.js';
-import { moveToMainNode } from './tests/main-node.js';
 import { mochaCommand } from './tests/mocha-command.js';
 import { listTestFiles, setOfFile, slowMarker } from './tests/sets.js';
 
-moveToMainNode();
 const [base = 'HEAD'] = process.argv.slice(2);
 const changed = listChangedFiles(base);
 if (changed === undefined) {

@@ -15,9 +15,7 @@ import { runGate } from './gates/run-gate.js';
 import { runStages } from './gates/schedule.js';
 import { describeTimes, type Span } from './gates/times.js';
 import { describeCheckout, findBaseOfChange, listChangedFiles } from './tests/changed-files.js';
-import { moveToMainNode } from './tests/main-node.js';
 
-moveToMainNode();
 const command = new Command('npm run all --')
   .argument('[gates...]', 'only these gates, such as lint, servers or servers/java')
   .option('--long', 'every test, as npm run test:long')

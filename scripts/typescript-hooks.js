@@ -32,22 +32,10 @@ function findSource(specifier, parent) {
 }
 
 /** Gives a TypeScript file as an ES module. */
-export async function load(url, context, nextLoad) {
-  if (!isTypescript(url)) return nextLoad(url, context);
-  const { text, options, kept } = readSource(fileURLToPath(url));
-  if (!existsSync(kept)) keep(kept, await require('esbuild').transform(text, options));
-  return toModule(kept);
-}
-
-/** The same for hooks that cannot wait. */
-export function loadNow(url, context, nextLoad) {
+export function load(url, context, nextLoad) {
   if (!isTypescript(url)) return nextLoad(url, context);
   const { text, options, kept } = readSource(fileURLToPath(url));
   if (!existsSync(kept)) keep(kept, require('esbuild').transformSync(text, options));
-  return toModule(kept);
-}
-
-function toModule(kept) {
   return { format: 'module', source: readFileSync(kept, 'utf8'), shortCircuit: true };
 }
 
@@ -59,7 +47,7 @@ function readSource(path) {
   const text = readFileSync(path, 'utf8');
   const options = {
     loader: 'ts',
-    target: 'node20.19',
+    target: 'node26',
     sourcefile: basename(path),
     sourcemap: 'inline',
     sourcesContent: false,

@@ -15,12 +15,11 @@ concurrency:
 
 jobs:
   test:
-    name: npm test, ${{ matrix.system }}, Node.js ${{ matrix.node }}
+    name: npm test, ${{ matrix.system }}
     strategy:
       fail-fast: false
       matrix:
         system: [ubuntu-24.04, ubuntu-24.04-arm, macos-latest, windows-latest]
-        node: ['20.19', '24']
     runs-on: ${{ matrix.system }}
     timeout-minutes: 30
     steps:
@@ -29,7 +28,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: ${{ matrix.node }}
+          node-version: '26'
           cache: npm
       - run: npm ci
       - run: npm test
@@ -40,7 +39,7 @@ jobs:
     timeout-minutes: 60
     # The servers of the tests are packages of Debian 12. Fault tests make network namespaces and mount disks.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v6

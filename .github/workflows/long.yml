@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 180
     # The same container as the job `checks` of ci.yml.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v6
@@ -43,7 +43,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
     steps:
       - uses: actions/checkout@v6
         with:

@@ -72,7 +72,7 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           # Trusted publishing needs npm 11.5.1 or later.
-          node-version: '24'
+          node-version: '26'
           registry-url: https://registry.npmjs.org
       - run: npm ci --ignore-scripts
       - name: Give both images one tag

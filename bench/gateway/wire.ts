@@ -20,7 +20,7 @@ export function binaryReport(device: number, wantsAnswer: boolean): Buffer {
 export function answerFrames(socket: Socket, at: number, answer: (frame: Buffer) => Uint8Array | undefined): void {
   let rest: Buffer = Buffer.alloc(0);
   socket.setNoDelay().on('error', () => socket.destroy());
-  socket.on('data', (chunk) => {
+  socket.on('data', (chunk: Buffer) => {
     const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
     const answers = [];
     let start = 0;

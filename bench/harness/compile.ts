@@ -41,7 +41,7 @@ export async function compile(): Promise<number> {
     outdir: buildDir,
     format: 'esm',
     platform: 'node',
-    target: 'es2023',
+    target: 'es2025',
     logLevel: 'warning',
     plugins: [pageOfPackage],
   });

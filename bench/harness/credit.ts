@@ -126,9 +126,9 @@ export class CreditSink {
       const socket = connect({ port, host: '127.0.0.1', noDelay: true }, resolve);
       doNotCount(socket);
       this.#sockets.push(socket);
-      let rest = Buffer.alloc(0);
+      let rest: Buffer = Buffer.alloc(0);
       socket.on('error', reject);
-      socket.on('data', (chunk) => {
+      socket.on('data', (chunk: Buffer) => {
         const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
         let at = 0;
         for (; at + recordBytes <= bytes.length; at += recordBytes) {

@@ -25,8 +25,8 @@ export function buildJava({ project, files }: JavaSources): JavaBuild {
   // The user's own flags come last, so they win.
   const env = { ...process.env, MAVEN_OPTS: [...quickJava, process.env['MAVEN_OPTS'] ?? ''].join(' ') };
   const options = { cwd: rootDir, env, encoding: 'utf8', timeout: buildTimeoutMs } as const;
-  if (spawnSync('javac', [...compilerFlags, '--release', '17', '-version'], options).status !== 0) {
-    return { missing: 'Java 17 or later is not installed (apt install default-jdk-headless)' };
+  if (spawnSync('javac', [...compilerFlags, '--release', '25', '-version'], options).status !== 0) {
+    return { missing: 'a JDK of Java 25 or later is not installed' };
   }
   const target = join(rootDir, project, 'target');
   const list = join(target, 'libraries.txt');

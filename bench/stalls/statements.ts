@@ -62,7 +62,7 @@ function serveMysql(socket: Socket, onInsert: () => void): void {
   };
   let unread = Buffer.alloc(0);
   socket.on('error', () => socket.destroy());
-  socket.on('data', (bytes) => {
+  socket.on('data', (bytes: Buffer) => {
     unread = Buffer.concat([unread, bytes]);
     // The driver waits for the answer to each packet.
     if (unread.length < 4 || unread.length < 4 + unread.readUIntLE(0, 3)) return;

@@ -11,7 +11,7 @@ import { createServer, type ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
+import { type ELDHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as pause } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
 import { type ClusterNode, createMqttBroker, createNode } from '../../src/index.js';
@@ -31,7 +31,7 @@ const sources = ['without messages', 'on another node', 'on the same node'] as c
 
 /** The last word is the data directory of a neighbour, or the mark with which a flood tags its messages. */
 const [role, url = '', setting] = process.argv.slice(2).filter((word) => word !== '--smoke');
-let watch: { readonly delays: IntervalHistogram; readonly turn: LongestTurn } | undefined;
+let watch: { readonly delays: ELDHistogram; readonly turn: LongestTurn } | undefined;
 // A child must not outlive a bench that has failed.
 process.on('disconnect', () => process.exit());
 if (role === 'flood') await flood();
@@ -318,7 +318,10 @@ async function report(): Promise<void> {
 }
 
 function show(rows: readonly object[], goals: readonly ProgramGoal[]): void {
-  if (process.argv.includes('--json')) return console.log(JSON.stringify({ bench: 'tenants', quota, rows, goals }));
+  if (process.argv.includes('--json')) {
+    console.log(JSON.stringify({ bench: 'tenants', quota, rows, goals }));
+    return;
+  }
   console.table(rows);
   for (const { name, metric, value, atMost } of goals) {
     console.log(`${name}: ${metric} = ${value.toFixed(2)}, at most ${atMost}: ${value <= atMost ? 'met' : 'missed'}`);
@@ -376,5 +379,5 @@ async function probe(): Promise<void> {
   assert.notEqual(delays.length, 0);
   process.send?.(delays.toSorted((left, right) => left - right)[Math.floor(delays.length * 0.99)] ?? 0);
   await client.endAsync();
-  process.disconnect();
+  process.disconnect?.();
 }

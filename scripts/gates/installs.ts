@@ -5,9 +5,6 @@
  * `conda` is followed by a variable, a package of conda-forge, and the path in the package that the variable names.
  */
 const installs: readonly (readonly [gates: RegExp, install: string])[] = [
-  [/./, 'conda NODE_24 nodejs=24 bin/node'],
-  [/^package$|bridge-kafka/, 'conda NODE_22 nodejs=22 bin/node'],
-  [/^package$|^node-20/, 'conda NODE_20 nodejs=20.19 bin/node'],
   [/^servers\/.*databases/, 'conda MYSQLD mysql-server bin/mysqld'],
   [/^servers\/workflows/, 'conda ACTIONLINT actionlint bin/actionlint'],
   [/deployment-/, 'conda HELM kubernetes-helm bin/helm'],
@@ -19,7 +16,7 @@ const installs: readonly (readonly [gates: RegExp, install: string])[] = [
     /^(?:package|servers|downloads|bench|processes)\b/,
     'apt mosquitto mosquitto-clients python3-paho-mqtt netcat-openbsd socat',
   ],
-  [/^downloads\/(?:java|bridge-)|^bench$/, 'apt default-jdk-headless maven'],
+  [/^downloads\/(?:java|bridge-)|^bench$/, 'apt maven'],
   [/^servers\/registry-|^bench$/, 'apt zookeeper'],
   [/^servers\/(?:registry-|etcd)|^bench$/, 'apt etcd-server'],
   [/^servers\/.*(?:databases|sql|registry-)|^bench$/, 'apt mariadb-server'],
@@ -33,9 +30,6 @@ const installs: readonly (readonly [gates: RegExp, install: string])[] = [
   [/^servers\/.*device/, 'apt libcoap3-bin python3-pymodbus python3-serial-asyncio'],
   [/^servers\/proxies/, 'apt haproxy nginx libnginx-mod-stream python3'],
   [/^(?:servers|downloads)\/deployment/, 'apt prometheus docker-compose systemd'],
-  [/^servers\/languages/, 'apt golang-go'],
-  [/^servers\/languages-workers/, 'apt default-jdk-headless'],
-  [/^servers\/(?:thingsboard|languages)/, 'apt python3-venv'],
   [/^servers\/languages/, 'pip CLIENTS_PYTHON test/servers/languages/requirements.txt'],
   [/^servers\/thingsboard/, 'pip THINGSBOARD_PYTHON test/servers/thingsboard/requirements.txt'],
 ];

@@ -100,8 +100,6 @@ export function listLongStages(): Stage[] {
   const gates = [
     withVariables('FUZZ_FRAMES=1000000', wholeSet('fast', 'all cores')),
     wholeSet('medium', 'all cores'),
-    onOldestNode('fast'),
-    onOldestNode('medium'),
     withVariables('SCALEBUS_LONG=1', wholeSet('reference', 'all cores')),
     ...Object.keys(faults).map((name) => faultTrial('copies', name)),
     ...plainFaults.map((name) => faultTrial('plain', name)),
@@ -146,17 +144,6 @@ function withPreviousRelease(gate: Gate): Gate {
 function needsNoOlderBuild(path: string): boolean {
   const text = readFileSync(path, 'utf8');
   return !text.includes('needRelease(') || /\b(?:selectBuilds|previousRelease)\b/.test(text);
-}
-
-/** A set on the oldest Node.js that is supported. */
-function onOldestNode(set: TestSet): Gate {
-  const program = process.version.startsWith('v20.') ? process.execPath : process.env['NODE_20'];
-  const skip = `echo 'skipped: NODE_20 does not name the program of Node.js 20'; echo '{"passed":0,"failed":0,"skipped":1}' >"$TEST_COUNTS"`;
-  const command =
-    program === undefined
-      ? skip
-      : `NODE_24= PATH=${quote(dirname(program))}:"$PATH" ${wholeSet(set, 'all cores').command}`;
-  return { name: `node-20/${set}`, command, needs: 'all cores', limitSeconds: 900, counts: true };
 }
 
 /** Debian's PostgreSQL is some years old. */

@@ -3,7 +3,7 @@ import { closeSync, openSync } from 'node:fs';
 
 /** The line for the shell that runs a command in a network namespace of its own, with only a loopback interface. */
 export function inNamespace(command: string): string {
-  // No server in there needs the machine's own authorities. With them, Node.js 20 reads all certificates at each start, for 100 ms.
+  // No server in there needs the machine's own authorities.
   return `unshare --net ${inShell(`unset NODE_EXTRA_CA_CERTS; ip link set lo up && ${command}`)}`;
 }
 

@@ -8,7 +8,7 @@ const tailLines = 120;
 const variables = {
   // The tests of the package then also install it from a git URL, which is too slow for every day.
   CI: 'true',
-  // Node.js 22 and later keep compiled code for the next process.
+  // Node.js keeps compiled code for the next process.
   NODE_COMPILE_CACHE: resolve('node_modules/.cache/scalebus-compiled'),
 };
 

@@ -9,7 +9,7 @@ export const nestjsEntries = {
   packages: 'external',
   plugins: [{ name: 'public', setup: usePublicEntry }],
   platform: 'node',
-  target: 'node20.19',
+  target: 'node26',
 } satisfies BuildOptions;
 
 /**

@@ -49,7 +49,7 @@ export function readApi(folder: string, manual: readonly string[]): Export[] {
   const options = {
     strict: true,
     module: ts.ModuleKind.Preserve,
-    target: ts.ScriptTarget.ES2023,
+    target: ts.ScriptTarget.ES2025,
     types: ['node'],
     paths: Object.fromEntries(entries.map(([name, file]) => [name, [file]])),
   };

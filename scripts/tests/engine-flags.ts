@@ -1,8 +1,5 @@
 /** Flags of V8 for tests and simulations. They keep all cores busy, so the work of its optimizer and collector on other threads is not free. */
 
-/** Later versions refuse this flag. */
-export const flagOfNode20 = 'interrupt-budget=110000';
-
 /** V8 optimizes less eagerly, and collects young objects less often. */
 export const thriftyFlags: readonly string[] = [
   'max-inlined-bytecode-size=200',
@@ -13,7 +10,6 @@ export const thriftyFlags: readonly string[] = [
   'min-semi-space-size=32',
   'max-semi-space-size=32',
   'no-parallel-scavenge',
-  ...(process.versions.node.startsWith('20.') ? [flagOfNode20] : []),
 ];
 
 /** These also make collections rare and long, which suits work in simulated time. */

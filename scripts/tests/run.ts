@@ -1,10 +1,8 @@
 /** `npm run test:set -- SET [FLAGS OF MOCHA]` runs one set of tests, or several: `servers,downloads`. The fast ones run on all cores. */
 import { spawnSync } from 'node:child_process';
-import { moveToMainNode } from './main-node.js';
 import { mochaCommand } from './mocha-command.js';
 import { filesOfSet, testSets } from './sets.js';
 
-moveToMainNode();
 const [names = '', ...flags] = process.argv.slice(2);
 const sets = names.split(',').map((name) => {
   const set = testSets.find((one) => one === name);

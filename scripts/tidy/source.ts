@@ -40,7 +40,7 @@ export function parseSource(path: string, text: string): Source {
 type Parsed = Pick<Source, 'ast' | 'uses'>;
 
 function parse(path: string, text: string): Parsed {
-  const options = { languageVersion: ts.ScriptTarget.ES2023, jsDocParsingMode: ts.JSDocParsingMode.ParseNone };
+  const options = { languageVersion: ts.ScriptTarget.ES2025, jsDocParsingMode: ts.JSDocParsingMode.ParseNone };
   const ast = ts.createSourceFile(path, text, options, true);
   const uses: ModuleUse[] = [];
   visit(ast, (node) => {

@@ -64,7 +64,7 @@ export function parsePattern(text: string): readonly TopicPattern[] {
   assertString('a pattern', text);
   if (findTopicError(text) === undefined) return [new PlainPattern(normalizeSlashes(text))];
   const { choices, captures } = readChoices(text);
-  return expand(choices).map((expandedText, combinationIndex) =>
+  return expand(choices).map((expandedText, combinationIndex): TopicPattern =>
     // A capture is a wildcard, so a pattern with captures is never exact.
     captures.length === 0
       ? new PlainPattern(expandedText)

@@ -7,6 +7,7 @@ import {
   isPair,
   isScalar,
   type YAMLError,
+  type YAMLWarning,
   YAMLParseError,
 } from 'yaml';
 import { must } from '../base/assert.js';
@@ -50,7 +51,7 @@ export class ChunkedComposer {
   /** The decoded long strings that were cut out, by offset. */
   readonly #longStrings = new Map<number, string>();
   readonly #errors: YAMLError[] = [];
-  readonly #warnings: YAMLError[] = [];
+  readonly #warnings: YAMLWarning[] = [];
   #directives: ReturnType<Composer['streamInfo']>['directives'] | undefined;
 
   /**

@@ -3,6 +3,7 @@ import { AsyncResource, createHook, executionAsyncResource } from 'node:async_ho
 import crypto from 'node:crypto';
 import nodeModule from 'node:module';
 import { Socket } from 'node:net';
+import { types } from 'node:util';
 import { runInThisContext } from 'node:vm';
 import { readField } from '../base/errors.js';
 import { drawUnit } from '../base/random.js';
@@ -27,7 +28,7 @@ export interface Sandboxed {
   onUncaught(owner: SimProcess, error: unknown): void;
 }
 
-/** The internal fields of a timer in Node.js 20 to 24. `clearTimeout` sets `_onTimeout` to null. */
+/** The internal fields of a timer in Node.js. `clearTimeout` sets `_onTimeout` to null. */
 interface RealTimeout extends NodeJS.Timeout {
   _idleTimeout: number;
   _onTimeout: Callback;
@@ -175,15 +176,15 @@ export class Sandbox {
   }
 
   /**
-   * Reports a crypto job as real I/O once it gets a callback. Synchronous functions such as `scryptSync` create the
-   * same resource, but set no callback.
+   * Reports a crypto job as real I/O if it has a callback, or returns a promise as those of Web Crypto do. Synchronous
+   * functions such as `scryptSync` create the same resource, but return its result.
    */
   #watchCrypto(job: object): void {
-    const set = (value: unknown): void => {
-      Object.defineProperty(job, 'ondone', { value });
-      this.#run.onRealIo(this.owner, 'work of node:crypto on another thread');
-    };
-    Object.defineProperty(job, 'ondone', { configurable: true, set });
+    replace(job, 'run', ({ run, owner }, _args, real) => {
+      const result = real();
+      if ('ondone' in job || types.isPromise(result)) run.onRealIo(owner, 'work of node:crypto on another thread');
+      return result;
+    });
   }
 
   /**
@@ -313,10 +314,10 @@ function replace(
 function setField(target: object, name: string, value: unknown): () => void {
   const originalDescriptor = Object.getOwnPropertyDescriptor(target, name);
   Object.defineProperty(target, name, { value, configurable: true, writable: true });
-  return () =>
-    void (originalDescriptor === undefined
-      ? Reflect.deleteProperty(target, name)
-      : Object.defineProperty(target, name, originalDescriptor));
+  return () => {
+    if (originalDescriptor === undefined) Reflect.deleteProperty(target, name);
+    else Object.defineProperty(target, name, originalDescriptor);
+  };
 }
 
 function simulateDate(real: DateConstructor): DateConstructor {

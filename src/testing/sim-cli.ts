@@ -1,5 +1,4 @@
 import { parseArgs } from 'node:util';
-import { endCallStorage } from '../cluster/rpc/call-scope.js';
 import { addCount, chooseSeeds, type SimOutcome, type SimScenario, trySeed } from './sim-scenario.js';
 import { simScenarios } from './sim-scenarios.js';
 
@@ -92,8 +91,6 @@ async function runScenario(scenario: SimScenario): Promise<void> {
   for (const seed of listSeeds(scenario)) {
     seeds += 1;
     const outcome = await runSeed(scenario, seed);
-    // Disables the `AsyncLocalStorage` that the run may have enabled, which would slow down all later runs.
-    endCallStorage();
     for (const [name, count] of Object.entries(outcome.counts)) addCount(totals, name, count);
     if (outcome.ok) passed += 1;
     else failed += 1;

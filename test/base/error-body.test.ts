@@ -98,8 +98,8 @@ describe('error body', () => {
     }
   });
 
-  it('parses arbitrary bytes as an error with the code of the frame', () => {
-    fc.assert(
+  it('parses arbitrary bytes as an error with the code of the frame', async () => {
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 200 }), fc.json().map(textToBytes)), (data) => {
         const read = readErrorBody({ data, node: 'peer', ran: false, code: 'not-executed' });
         assert.ok(read instanceof ClusterError);

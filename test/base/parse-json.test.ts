@@ -4,8 +4,8 @@ import { losesDigits, parseExactJson, parseJson } from '../../src/base/parse-jso
 import { fuzzRuns } from '../fuzz-runs.js';
 
 describe('parseJson', () => {
-  it('round-trips every JavaScript number and preserves all digits with losesDigits', () => {
-    fc.assert(
+  it('round-trips every JavaScript number and preserves all digits with losesDigits', async () => {
+    await fc.assert(
       fc.property(fc.bigInt(-(2n ** 72n), 2n ** 72n), fc.string(), (id, text) => {
         const value = [Number(id), `${text}" ${id}`, Number(id) / 7];
         deepEqual(parseExactJson(JSON.stringify(value), undefined, losesDigits), value);
@@ -15,9 +15,9 @@ describe('parseJson', () => {
     );
   });
 
-  it('preserves the digits of every integer, and leaves strings and other numbers unchanged', () => {
+  it('preserves the digits of every integer, and leaves strings and other numbers unchanged', async () => {
     const integer = fc.bigInt(-(2n ** 70n), 2n ** 70n);
-    fc.assert(
+    await fc.assert(
       fc.property(integer, fc.string(), fc.double({ noNaN: true, noDefaultInfinity: true }), (id, text, double) => {
         const given = `\\"${text} nan ${id}\\`;
         const json = `{"text":${JSON.stringify(given)},"ids":[${id}],"double":${double.toExponential()},"none":-nan}`;

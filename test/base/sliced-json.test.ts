@@ -41,7 +41,7 @@ const { json } = fc.letrec<{ json: string; list: string; object: string }>((tie)
 }));
 
 describe('sliced JSON parsing', () => {
-  it('matches JSON.parse, including for malformed input', () => {
+  it('matches JSON.parse, including for malformed input', async () => {
     const added = fc.constantFrom('', ',', ':', '[', ']', '{', '}', '"', '\\', '1', '\u00A0', '[]', ',,');
     const property = fc.property(
       json,
@@ -53,7 +53,7 @@ describe('sliced JSON parsing', () => {
         compare(text.slice(0, at) + sign + text.slice(at + cut), length);
       },
     );
-    fc.assert(property, fuzzRuns(1000));
+    await fc.assert(property, fuzzRuns(1000));
   });
 
   it('pauses within a wide object at any depth', () => {
@@ -81,7 +81,7 @@ describe('sliced JSON parsing', () => {
 });
 
 describe('sliced parsing of JSON with long integers', () => {
-  it('matches unsliced parsing', () => {
+  it('matches unsliced parsing', async () => {
     const long = '12345678901234567890';
     const part = fc.constantFrom(
       long,
@@ -97,7 +97,7 @@ describe('sliced parsing of JSON with long integers', () => {
       const text = `{"a":[${parts.join(',')}]}`;
       deepEqual(finishNow(parseExactJsonInSlices(text, length)), parseExactJson(text));
     });
-    fc.assert(property, fuzzRuns(200));
+    await fc.assert(property, fuzzRuns(200));
     throws(() => finishNow(parseExactJsonInSlices(`{${long}:1}`)), SyntaxError);
   });
 

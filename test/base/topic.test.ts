@@ -16,7 +16,7 @@ import {
 import { fuzzRuns } from '../fuzz-runs.js';
 
 describe('base/topic', () => {
-  it('matches and measures a written pattern like its expansion', () => {
+  it('matches and measures a written pattern like its expansion', async () => {
     const parts = fc.constantFrom('a', 'ab', 'a,b', 'b,ab', '*', '+', '**', '{x}');
     const written = fc
       .tuple(fc.constantFrom('', '/'), fc.array(parts, { minLength: 1, maxLength: 4 }), fc.constantFrom('', '/', '/#'))
@@ -35,7 +35,7 @@ describe('base/topic', () => {
         );
       }
     });
-    fc.assert(property, fuzzRuns());
+    await fc.assert(property, fuzzRuns());
   });
 
   it('adds the leading slash and drops one trailing slash', () => {
@@ -150,8 +150,8 @@ describe('base/topic', () => {
     }
   });
 
-  it('encodes any name as one segment, and decodes it again', () => {
-    fc.assert(
+  it('encodes any name as one segment, and decodes it again', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'grapheme', maxLength: 60 }), (name) => {
         const segment = topicSegment(name);
         assert.equal(findTopicError(`/${segment}`), undefined);
@@ -161,8 +161,8 @@ describe('base/topic', () => {
     );
   });
 
-  it('throws only invalid-topic for any input string', () => {
-    fc.assert(
+  it('throws only invalid-topic for any input string', async () => {
+    await fc.assert(
       fc.property(fc.string({ maxLength: 80 }), (text) => {
         for (const read of [normalizeTopic, parsePattern]) {
           try {

@@ -10,8 +10,8 @@ describe('bench statistics', () => {
     assert.ok(Number.isNaN(median([])));
   });
 
-  it('has as many values below the median as above it', () => {
-    fc.assert(
+  it('has as many values below the median as above it', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer(), { minLength: 1 }), (values) => {
         const middle = median(values);
         const below = values.filter((value) => value < middle).length;

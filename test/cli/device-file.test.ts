@@ -60,7 +60,7 @@ describe('the device file reader', () => {
       fc.constantFrom('utf8', 'utf16le'),
     ] as const;
     await fc.assert(
-      fc.asyncProperty(cell, ...forms, async (id, delimiter, end, encoding) => {
+      fc.property(cell, ...forms, async (id, delimiter, end, encoding) => {
         const quoted = `"${id.replaceAll('"', '""')}"`;
         const lines = [
           ['Our devices'],

@@ -133,9 +133,7 @@ describe('a comparison of two runs', () => {
     ]);
   });
 
-  it('sees the same on each run of one side, so that a seed can be replayed @slow', async function () {
-    // Earlier versions load modules on another thread, in real time.
-    if (Number.parseInt(process.versions.node, 10) < 24) this.skip();
+  it('sees the same on each run of one side, so that a seed can be replayed @slow', async () => {
     const side = { seed: 1, workloads: [devices], events: [{ kind: 'added node', atMs: 5000, seed: 1 }] } as const;
     const [first, second] = [await runDay(side), await runDay(side)];
     assert.equal(first.get('failure'), undefined);

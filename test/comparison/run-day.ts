@@ -1,6 +1,5 @@
 import { inspect } from 'node:util';
 import { SeededRandom } from '../../src/base/random.js';
-import { endCallStorage } from '../../src/cluster/rpc/call-scope.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 import { listQueries } from './final-queries.js';
 import type { Observations } from './observations.js';
@@ -45,7 +44,6 @@ export async function runDay(side: Side, logger?: NodeOptions['logger']): Promis
     record('failure', `at ${Math.round(site.nowMs)} ms: ${inspect(error)}`);
   } finally {
     site.web.stop();
-    endCallStorage();
   }
   return observations;
 }

@@ -34,8 +34,8 @@ export function createProgram(files: readonly string[], paths: ts.MapLike<string
     strict: true,
     exactOptionalPropertyTypes: true,
     module: ts.ModuleKind.NodeNext,
-    target: ts.ScriptTarget.ES2023,
-    lib: ['lib.es2023.d.ts'],
+    target: ts.ScriptTarget.ES2025,
+    lib: ['lib.es2025.d.ts'],
     types: ['node'],
     paths,
   });

@@ -40,15 +40,15 @@ describe('a text file', () => {
     assert.equal(decodeTextFile(Uint8Array.of(0xff, 0xfe, 0x61)).kind, 'unreadable');
   });
 
-  it('round-trips in UTF-8, and arbitrary bytes never throw', () => {
-    fc.assert(
+  it('round-trips in UTF-8, and arbitrary bytes never throw', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'grapheme' }), (any) => {
         fc.pre(!/^.?\0/s.test(any) && !any.startsWith('\ufeff'));
         assert.deepEqual(decodeTextFile(textToBytes(any)), { kind: 'text', text: any });
       }),
       { seed: 1 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         const read = decodeTextFile(bytes);
         assert.ok(read.kind === 'text' || (read.line >= 1 && read.column >= 1));

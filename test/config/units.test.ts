@@ -41,8 +41,8 @@ describe('the parser of durations and sizes', () => {
     );
   });
 
-  it('reads what it writes', () => {
-    fc.assert(
+  it('reads what it writes', async () => {
+    await fc.assert(
       fc.property(amounts, (amount) => {
         assert.equal(findDurationMs(durationToText(amount)), amount);
         assert.equal(findSizeBytes(sizeToText(amount)), amount);
@@ -51,9 +51,9 @@ describe('the parser of durations and sizes', () => {
     );
   });
 
-  it('returns an integer or undefined for any string', () => {
+  it('returns an integer or undefined for any string', async () => {
     const pieces = fc.constantFrom('0', '9', '99999999', '.', '-', ' ', 'e', 'm', 's', 'd', 'K', 'i', 'B');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: pieces, maxLength: 6 }), (text) => {
         for (const found of [findDurationMs(text, 's'), findSizeBytes(text)]) {
           assert.ok(found === undefined || (Number.isSafeInteger(found) && found >= 0));

@@ -13,7 +13,9 @@ const many = (length: number, make: (at: number) => string): string =>
 function describeDocument(document: YamlDocument): unknown {
   if (document.findError() !== undefined) return 'wrong';
   const places: string[] = [];
-  visit(document.tree, (_key, node) => void (isNode(node) && places.push(`${node.range?.join()} ${node.tag}`)));
+  visit(document.tree, (_key, node) => {
+    if (isNode(node)) places.push(`${node.range?.join()} ${node.tag}`);
+  });
   return { ...document.values(), places, files: document.namedFiles() };
 }
 
@@ -43,7 +45,7 @@ describe('YAML that is parsed in slices', function () {
     });
   }
 
-  it('gives the same tree or an error for any large value with any corruption @slow', () => {
+  it('gives the same tree or an error for any large value with any corruption @slow', async () => {
     const styles = fc.constantFrom('block' as const, 'flow' as const);
     const signs = fc.constantFrom('', ',', ':', '- ', '\n', ' ', '#', ']', '}', '? ', '"', '&a ');
     const items = fc.array(fc.jsonValue({ maxDepth: 2 }), { minLength: 1, maxLength: 5 });
@@ -55,7 +57,7 @@ describe('YAML that is parsed in slices', function () {
       );
       compare(text.slice(0, place % text.length) + sign + text.slice(place % text.length));
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
   it('reports a syntax error and a duplicate key in an early chunk at their positions @slow', () => {

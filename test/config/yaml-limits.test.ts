@@ -41,7 +41,7 @@ describe('the limits of a YAML document', () => {
     );
   });
 
-  it('do not affect a document that is within them @slow', () => {
+  it('do not affect a document that is within them @slow', async () => {
     const outline = (text: string, options: YamlOptions): unknown =>
       Array.from(parseYaml(text, options), (one) => [
         one.tree.range,
@@ -69,7 +69,7 @@ describe('the limits of a YAML document', () => {
       fc.array(signs, { maxLength: 30 }).map((parts) => parts.join('')),
       fc.jsonValue({ maxDepth: 3 }).map((value) => stringify(value)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(texts, (text) => assert.deepEqual(outline(text, { limits: findYamlLimits(0) }), outline(text, {}))),
       fuzzRuns(300),
     );

@@ -21,9 +21,9 @@ function attempt(make: () => unknown): unknown {
 describe('the value of a YAML document', function () {
   this.timeout(600_000);
 
-  it('matches that of the library', () => {
+  it('matches that of the library', async () => {
     const compare = (text: string): void => assert.deepEqual(open(text).values().value, open(text).tree.toJS());
-    fc.assert(
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => compare(stringify(value))),
       fuzzRuns(100),
     );
@@ -41,7 +41,7 @@ describe('the value of a YAML document', function () {
     }
   });
 
-  it('matches the result or error of the library, with aliases, merges and tags @slow', () => {
+  it('matches the result or error of the library, with aliases, merges and tags @slow', async () => {
     const { node } = fc.letrec<{ node: string }>((tie) => {
       const key = fc.constantFrom('a', 'b', '1', '~', '<<', '<<', '"<<"', '__proto__', '&x k', '*y ');
       const pairs = fc
@@ -65,7 +65,7 @@ describe('the value of a YAML document', function () {
         attempt(() => document.tree.toJS()),
       );
     });
-    fc.assert(property, fuzzRuns(100));
+    await fc.assert(property, fuzzRuns(100));
   });
 
   it('is built without the library, even with aliases, merges and tags', () => {
@@ -86,7 +86,7 @@ describe('a long YAML flow sequence', function () {
   const parse = (parser: Parser, text: string): Generator<CST.Token | undefined> =>
     parseWithin(parser, text, undefined, () => assert.fail());
 
-  it('gets the same tree as from the library @slow', () => {
+  it('gets the same tree as from the library @slow', async () => {
     const item = fc.constantFrom(
       '1',
       '"a" ',
@@ -109,7 +109,7 @@ describe('a long YAML flow sequence', function () {
         [...new Parser().parse(text)],
       );
     });
-    fc.assert(property, fuzzRuns(15));
+    await fc.assert(property, fuzzRuns(15));
   });
 
   it('is processed incrementally, and leaves few items for the final step', () => {

@@ -17,9 +17,9 @@ describe('the YAML reader', () => {
     assert.equal(parseOne('a: { a: 1 }\nb: { a: 1 }').findError(), undefined);
   });
 
-  it('reads what another program wrote, with any line ending @slow', () => {
+  it('reads what another program wrote, with any line ending @slow', async () => {
     const values = fc.dictionary(fc.stringMatching(/^[a-z]{1,5}$/), fc.jsonValue({ maxDepth: 2 }), { minKeys: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(values, fc.constantFrom('\n', '\r\n', '\r'), (value, end) => {
         const json = JSON.stringify(value);
         const document = parseOne(stringify(JSON.parse(json)).replaceAll('\n', end));
@@ -30,8 +30,8 @@ describe('the YAML reader', () => {
     );
   });
 
-  it('keeps each scalar as it was typed', () => {
-    fc.assert(
+  it('keeps each scalar as it was typed', async () => {
+    await fc.assert(
       fc.property(fc.stringMatching(/^0?[0-9][0-9xeo.]{0,6}$/), (text) => {
         assert.deepEqual(parseOne(`a: ${text}`).values().asWritten, { a: text });
       }),
@@ -39,7 +39,7 @@ describe('the YAML reader', () => {
     );
   });
 
-  it('either parses a corrupt file or reports a line number, without quoting the content @slow', () => {
+  it('either parses a corrupt file or reports a line number, without quoting the content @slow', async () => {
     const pieces = fc.constantFrom(
       'a: ',
       'zzz',
@@ -60,7 +60,7 @@ describe('the YAML reader', () => {
       '%',
       '${',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: pieces, maxLength: 10 }), (text) => {
         for (const document of parseYaml(`b: 1\n${text}`)) {
           const fault = document.findError();

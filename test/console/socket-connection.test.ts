@@ -525,7 +525,7 @@ describe('the connection of a WebSocket client', () => {
     const field = fc.oneof(fc.constant('/b'), fc.jsonValue());
     const fields = fc.dictionary(fc.constantFrom('topic', 'value', 'headers', 'key', 'timeoutMs'), field);
     await fc.assert(
-      fc.asyncProperty(fc.constantFrom('publish', 'subscribe', 'request', 'other'), fields, async (type, rest) => {
+      fc.property(fc.constantFrom('publish', 'subscribe', 'request', 'other'), fields, async (type, rest) => {
         await say({ type, id: 2, ...rest });
         const last = sent.splice(0).at(-1);
         ok(

@@ -46,8 +46,8 @@ async function faultsOf(texts: readonly Omit<Block, 'info'>[]): Promise<string[]
     for (const [index, { text }] of texts.entries()) writeFileSync(join(folder, `${index}.ts`), text);
     // The files of a tutorial import each other by their names.
     for (const { name, text } of texts) if (name?.endsWith('.mts') === true) writeFileSync(join(folder, name), text);
-    // Libraries that examples name and that this project does not have. Its types are those of Node.js 20, which has no SQLite.
-    writeFileSync(join(folder, 'guests.d.ts'), "declare module 'prom-client'; declare module 'node:sqlite';");
+    // Examples name this library, and the project does not have it.
+    writeFileSync(join(folder, 'guests.d.ts'), "declare module 'prom-client';");
     const config = {
       extends: '../../tsconfig.json',
       compilerOptions: {

@@ -96,7 +96,7 @@ describe('an expression', () => {
     });
   });
 
-  it('is either compiled or rejected with a position, for any input', () => {
+  it('is either compiled or rejected with a position, for any input', async () => {
     const words = [
       'value.t',
       'device',
@@ -121,7 +121,7 @@ describe('an expression', () => {
       '{',
       '😀',
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom(...words), { minLength: 1, maxLength: 8 }), (parts) => {
         const text = parts.join('');
         const offsets: number[] = [];

@@ -54,7 +54,7 @@ describe('matches()', () => {
     assert.match(doubts.join(), /can hold up the node/);
   });
 
-  it('agrees with JavaScript on every pattern that JavaScript accepts', () => {
+  it('agrees with JavaScript on every pattern that JavaScript accepts', async () => {
     const parts = String.raw`a b 1 - : . ^ $ * + ? | ( ) (?: [ ] [^ { } , 0 {2} {1,2} \s \S \d \D \w \W \b \B \. \- \] \n \v \u00a0 \x61 \x \p \A \z \0 \1 \Q \a \e`;
     const join = (from: readonly string[], most: number): fc.Arbitrary<string> =>
       fc.array(fc.constantFrom(...from), { maxLength: most }).map((all) => all.join(''));
@@ -67,7 +67,7 @@ describe('matches()', () => {
       const [native, own] = [new RegExp(source), toPattern(source)];
       for (const text of all) assert.equal(own.test(text), native.test(text), JSON.stringify([source, text]));
     });
-    fc.assert(property, { seed: 1, numRuns: Number(process.env['SCALEBUS_TEST_RUNS'] ?? 500) });
+    await fc.assert(property, { seed: 1, numRuns: Number(process.env['SCALEBUS_TEST_RUNS'] ?? 500) });
   });
 });
 

@@ -45,71 +45,67 @@ await new Promise(() => undefined);`;
 /** The garbage that survives an incremental collection depends on the speed of the machine. */
 const atomic = ['--no-incremental-marking', '--single-threaded-gc'];
 
-const programs = ['NODE_20', 'NODE_22', 'NODE_24'].flatMap((name) => process.env[name] ?? []);
+describe('the heap of scalebus node', () => {
+  let folder: string;
 
-for (const program of programs.length > 0 ? programs : [process.execPath]) {
-  describe(`the heap of scalebus node on ${program}`, () => {
-    let folder: string;
-
-    before(() => {
-      folder = mkdtempSync(join(tmpdir(), 'scalebus-heap-'));
-      writeFileSync(join(folder, 'workload.mjs'), workload);
-    });
-
-    after(() => rmSync(folder, { recursive: true }));
-
-    async function measure(
-      loads: readonly number[],
-      flags: readonly string[],
-      variables: Readonly<Record<string, string>> = {},
-    ): Promise<{ young: number; old: number }> {
-      const words = [
-        '--max-old-space-size=4096',
-        ...flags,
-        builtCommand(),
-        'node',
-        '--load',
-        join(folder, 'workload.mjs'),
-      ];
-      const env = { LOADS: loads.join(), IDLE_START_MS: '10000', ...variables };
-      const { stdout, stderr } = await promisify(execFile)(program, words, {
-        env,
-        timeout: 60_000,
-        killSignal: 'SIGKILL',
-      });
-      assert.equal(stderr, '');
-      const [young = NaN, old = NaN] = stdout.split(',').map(Number);
-      return { young, old };
-    }
-
-    it('keeps little free memory', async () => {
-      const { young, old } = await measure([0], atomic);
-      assert.ok(young <= 50 && old < 190, `${young} MiB young, ${old} MiB old`);
-    });
-
-    it('grows freely while the node is busy', async () => {
-      const { young, old } = await measure([0, 1], atomic);
-      assert.ok(young > 50 || old >= 190, `${young} MiB young, ${old} MiB old`);
-    });
-
-    it('does not grow for short spikes, so that it need not be shrunk after them', async () => {
-      const { young, old } = await measure([0.5], atomic);
-      assert.ok(young <= 50 && old < 190, `${young} MiB young, ${old} MiB old`);
-    });
-
-    it('grows for short spikes while the node starts', async () => {
-      const { young, old } = await measure([0.5], atomic, { IDLE_START_MS: '0' });
-      assert.ok(young > 50 || old >= 190, `${young} MiB young, ${old} MiB old`);
-    });
-
-    it('has a small young generation again after a busy time', async () => {
-      const { young } = await measure([1, 0, 0], []);
-      assert.ok(young <= 50, `${young} MiB young`);
-    });
-
-    it('has the size that the user has set', async () => {
-      const { young } = await measure([0], atomic, { NODE_OPTIONS: '--max_semi_space_size=32' });
-      assert.ok(young > 50, `${young} MiB young`);
-    });
+  before(() => {
+    folder = mkdtempSync(join(tmpdir(), 'scalebus-heap-'));
+    writeFileSync(join(folder, 'workload.mjs'), workload);
   });
-}
+
+  after(() => rmSync(folder, { recursive: true }));
+
+  async function measure(
+    loads: readonly number[],
+    flags: readonly string[],
+    variables: Readonly<Record<string, string>> = {},
+  ): Promise<{ young: number; old: number }> {
+    const words = [
+      '--max-old-space-size=4096',
+      ...flags,
+      builtCommand(),
+      'node',
+      '--load',
+      join(folder, 'workload.mjs'),
+    ];
+    const env = { LOADS: loads.join(), IDLE_START_MS: '10000', ...variables };
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, words, {
+      env,
+      timeout: 60_000,
+      killSignal: 'SIGKILL',
+    });
+    assert.equal(stderr, '');
+    const [young = NaN, old = NaN] = stdout.split(',').map(Number);
+    return { young, old };
+  }
+
+  it('keeps little free memory', async () => {
+    const { young, old } = await measure([0], atomic);
+    assert.ok(young <= 50 && old < 190, `${young} MiB young, ${old} MiB old`);
+  });
+
+  it('grows freely while the node is busy', async () => {
+    const { young, old } = await measure([0, 1], atomic);
+    assert.ok(young > 50 || old >= 190, `${young} MiB young, ${old} MiB old`);
+  });
+
+  it('does not grow for short spikes, so that it need not be shrunk after them', async () => {
+    const { young, old } = await measure([0.5], atomic);
+    assert.ok(young <= 50 && old < 190, `${young} MiB young, ${old} MiB old`);
+  });
+
+  it('grows for short spikes while the node starts', async () => {
+    const { young, old } = await measure([0.5], atomic, { IDLE_START_MS: '0' });
+    assert.ok(young > 50 || old >= 190, `${young} MiB young, ${old} MiB old`);
+  });
+
+  it('has a small young generation again after a busy time', async () => {
+    const { young } = await measure([1, 0, 0], []);
+    assert.ok(young <= 50, `${young} MiB young`);
+  });
+
+  it('has the size that the user has set', async () => {
+    const { young } = await measure([0], atomic, { NODE_OPTIONS: '--max_semi_space_size=32' });
+    assert.ok(young > 50, `${young} MiB young`);
+  });
+});

@@ -15,10 +15,9 @@ const [path = ''] = process.argv.slice(2);
 // Without its parent nobody would end it.
 process.once('disconnect', () => process.exit());
 const folder = await openRealFolder(path);
-await Promise.all([
-  write(await folder.logs.open('synced', { fileBytes: 0x40_0000 })),
-  write(await folder.logs.open('written', { durability: 'written', fileBytes: 0x40_0000 })),
-]);
+const synced = await folder.logs.open('synced', { fileBytes: 0x40_0000 });
+const written = await folder.logs.open('written', { durability: 'written', fileBytes: 0x40_0000 });
+await Promise.all([write(synced), write(written)]);
 
 async function write(log: Log): Promise<never> {
   const value = new Uint8Array(200);

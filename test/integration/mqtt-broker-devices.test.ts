@@ -68,7 +68,7 @@ describe('devices on the port of an MQTT broker', function devices() {
       real.onEnd(() => socket.destroy());
       const reader = parser({ protocolVersion: 5 });
       const packets = on(reader, 'packet');
-      socket.on('data', (bytes) => reader.parse(bytes));
+      socket.on('data', (bytes: Buffer) => reader.parse(bytes));
       const answerTo = async (packet?: Packet): Promise<Packet> => {
         if (packet !== undefined) socket.write(generate(packet, { protocolVersion: 5 }));
         return ((await packets.next()).value as [Packet])[0];

@@ -91,7 +91,7 @@ describe('the logins of an MQTT broker', function logins() {
       const pair = generateKeyPairSync('ec', { namedCurve: 'P-256' });
       const sources = {
         secret: password,
-        publicKey: real.file('key', pair.publicKey.export({ type: 'spki', format: 'pem' }).toString()),
+        publicKey: real.file('key', pair.publicKey.export({ type: 'spki', format: 'pem' })),
         jwksUrl: await serve((_request, response) =>
           response.end(JSON.stringify({ keys: [pair.publicKey.export({ format: 'jwk' })] })),
         ),

@@ -25,7 +25,7 @@ describe('the listeners of an MQTT broker', function listeners() {
     const server = createServer((client) => {
       const broker = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => client.destroy());
       client.on('error', () => broker.destroy());
-      client.once('data', (first) => {
+      client.once('data', (first: Buffer) => {
         broker.write(Buffer.concat([Buffer.from('PROXY TCP4 192.0.2.7 192.0.2.1 4711 1883\r\n'), first]));
         client.pipe(broker).pipe(client);
       });

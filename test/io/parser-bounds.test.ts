@@ -78,7 +78,7 @@ describe(`the network-facing parsers (seed ${runs.seed})`, function suite() {
     assert.throws(() => assertLinear(100, () => void whole.map((_, at) => whole.slice(0, at).length)), /steps/);
   });
 
-  it('buffer at most one MQTT packet, and create no more parts than it has bytes @slow', () => {
+  it('buffer at most one MQTT packet, and create no more parts than it has bytes @slow', async () => {
     const packets = fc.oneof(
       fc
         .nat(3000)
@@ -114,10 +114,10 @@ describe(`the network-facing parsers (seed ${runs.seed})`, function suite() {
         }
       });
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it('buffer less than one device frame @slow', () => {
+  it('buffer less than one device frame @slow', async () => {
     const framings = fc.constantFrom<Framing>(
       { delimiter: '\r\n' },
       { delimiter: 'aab' },
@@ -136,10 +136,10 @@ describe(`the network-facing parsers (seed ${runs.seed})`, function suite() {
         }
       });
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it('reassemble CoAP blocks up to the limit, in any order', () => {
+  it('reassemble CoAP blocks up to the limit, in any order', async () => {
     const clock = new Simulator({ seed: 1 });
     const context = {
       clock,
@@ -168,11 +168,11 @@ describe(`the network-facing parsers (seed ${runs.seed})`, function suite() {
         if (wrong.length === 0) assert.equal(answer instanceof Uint8Array, (last + 1) * size <= 1000);
       },
     );
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
   it('keep the body of an HTTP request in one buffer, up to the limit', async () => {
-    const property = fc.asyncProperty(fc.nat(3000), pieceBytes, async (length, size) => {
+    const property = fc.property(fc.nat(3000), pieceBytes, async (length, size) => {
       const request = Object.assign(new PassThrough(), { headers: { 'transfer-encoding': 'chunked' } });
       const read = new RequestBody(request as unknown as IncomingMessage).read(2000);
       assertLinear(length, () => {
@@ -186,7 +186,7 @@ describe(`the network-facing parsers (seed ${runs.seed})`, function suite() {
     await fc.assert(property, runs);
   });
 
-  it('decode no more MessagePack elements than the memory limit allows', () => {
+  it('decode no more MessagePack elements than the memory limit allows', async () => {
     const codec = createMsgpackCodec();
     const items = fc.constantFrom<unknown>({}, [], 1, 'a', new Map(), new Set([1]), new Uint8Array(0), { a: [{}] });
     const values = fc
@@ -201,7 +201,7 @@ describe(`the network-facing parsers (seed ${runs.seed})`, function suite() {
       }
       assert.ok(countParts(value) <= Math.min(bytes.length, 4000 / 16));
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
   it('refuse JSON with too many objects before parsing, but not ordinary readings or brackets in strings', () => {

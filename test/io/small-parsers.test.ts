@@ -32,7 +32,7 @@ function damaged(...samples: readonly Uint8Array[]): fc.Arbitrary<Uint8Array> {
 }
 
 describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
-  it('accept a hello only with a valid name and nonce, and with few capabilities', () => {
+  it('accept a hello only with a valid name and nonce, and with few capabilities', async () => {
     const who = { name: 'a', epoch: 1, role: 'peer', purpose: 'link', address: 'a:1', wireMin: 1, wireMax: 1 } as const;
     const rest = {
       nonce: new Uint8Array(nonceBytes),
@@ -51,10 +51,10 @@ describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
       assert.ok(message.capabilities.length <= 64 && message.address.length <= bytes.length);
       if (kind === 'hello') assert.ok(isNodeName(message.name) && message.nonce.length === nonceBytes);
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it('create no more headers from composite metadata than the limit', () => {
+  it('create no more headers from composite metadata than the limit', async () => {
     const samples = [1, 30, 40].map((length) => {
       const headers = Object.fromEntries(Array.from({ length }, (_, at) => [at === 0 ? '__proto__' : `h${at}`, 'x']));
       return writeCompositeMetadata({ tag: 'shop/twice', dataType: 'application/json', headers });
@@ -64,10 +64,10 @@ describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
       assert.ok(Object.keys(headers).length < 32 && Object.getPrototypeOf(headers) === Object.prototype);
       assert.ok(route === undefined || (route.service !== '' && route.service.length + route.method.length < 256));
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it('read the properties of MQTT 5 within their packet', () => {
+  it('read the properties of MQTT 5 within their packet', async () => {
     const userProperties = { a: ['1', '2'], b: '3' };
     const properties = { userProperties, contentType: 't', correlationData: Buffer.of(1), responseTopic: 'r' };
     const will = { topic: 'w', payload: Buffer.of(1), properties };
@@ -88,10 +88,10 @@ describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
       });
       assert.deepEqual(one, other);
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it('trust X-Forwarded-For only from a proxy, only its last hops, and no loopback address from another machine', () => {
+  it('trust X-Forwarded-For only from a proxy, only its last hops, and no loopback address from another machine', async () => {
     const proxies = proxiesToRanges(['10.0.0.0/8']);
     const odd = fc.constantFrom(
       '10.0.0.2',
@@ -110,20 +110,20 @@ describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
       const host = findForwardedHost('10.0.0.1', text, proxies);
       assert.ok(isIP(host) !== 0 && !isLoopbackHost(host), host);
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it('split a device line into a short topic and the payload', () => {
+  it('split a device line into a short topic and the payload', async () => {
     const samples = ['p/d/report {}', 'p/d/event/x\r\n', 'x'.repeat(2000)].map(textToBytes);
     const property = fc.property(damaged(...samples), (line) => {
       const { topic, payload } = lineToMessage(line);
       assert.ok(topic.length <= 1024 && !/[ \r\n]/.test(topic));
       assert.ok(topic.length + payload.length <= line.length && payload.length >= line.length - 1026);
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it('give a CoAP block a valid size, whatever its option contains', () => {
+  it('give a CoAP block a valid size, whatever its option contains', async () => {
     const property = fc.property(fc.uint8Array({ maxLength: 9 }), (value) => {
       const packet = parseCoap(
         generateCoap({ messageId: 1, options: [{ name: 'Block1', value: Buffer.from(value) }] }),
@@ -131,10 +131,10 @@ describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
       const { index = -1, size = 0 } = findBlock(packet, 'Block1') ?? {};
       assert.ok(Number.isSafeInteger(index) && index >= 0 && size >= 16 && size <= blockBytesMax);
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it('accept a browser message only with a type and an id', () => {
+  it('accept a browser message only with a type and an id', async () => {
     const sample = textToBytes('{"type":"publish","id":1,"topic":"/a","headers":{"a":"b"},"value":[{}]}');
     const property = fc.property(fc.oneof(damaged(sample).map(bytesToText), fc.json()), (text) => {
       let frame: SocketFrame;
@@ -146,10 +146,10 @@ describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
       }
       assert.ok(typeof frame.type === 'string' && Number.isSafeInteger(frame.id));
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it('never underestimate the number of objects in JSON', () => {
+  it('never underestimate the number of objects in JSON', async () => {
     const count = (value: unknown): number =>
       typeof value === 'object' && value !== null
         ? Object.values(value).reduce<number>((sum, part) => sum + count(part), 1)
@@ -157,7 +157,7 @@ describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
     const property = fc.property(fc.json(), (text) => {
       assert.ok(exceedsStructureBytes(text, 64 * count(JSON.parse(text)) - 1));
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
   it('turn each payload of the json and jetlinks protocols into messages or an error', async () => {
@@ -184,6 +184,6 @@ describe(`the small network-facing parsers (seed ${runs.seed})`, () => {
         assert.ok(items.length <= 3 && items.every(([kind]) => typeof kind === 'string'));
       }
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 });

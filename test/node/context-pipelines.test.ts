@@ -161,7 +161,12 @@ describe('the context in RxJS pipelines', () => {
     [seen, warnings] = [[], []];
     cluster = new SimCluster(1, ['one', 'two']);
     one = await cluster.settle(cluster.start('one', { data: 'data', registry: true, context: true }));
-    const logger = { ...silentLogger, warn: (text: string) => void (text.includes('RxJS') && warnings.push(text)) };
+    const logger = {
+      ...silentLogger,
+      warn: (text: string) => {
+        if (text.includes('RxJS')) warnings.push(text);
+      },
+    };
     two = await cluster.settle(
       cluster.start('two', { logger, middleware: [({ meta }, next) => store.run(meta['user'], next)] }),
     );
@@ -224,25 +229,21 @@ describe('the context in RxJS pipelines', () => {
     });
     const chains = fc.array(fc.constantFrom(...Object.keys(steps)), { minLength: 1, maxLength: 4 });
     const kinds = new Set<string>();
-    const property = fc.asyncProperty(
-      chains,
-      fc.array(event, { minLength: 3, maxLength: 6 }),
-      async (names, events) => {
-        let items: rx.Observable<Item> = two.bus.observe('/in');
-        for (const name of names) items = items.pipe(steps[name]?.(work) ?? assert.fail(name));
-        await publish(
-          items.subscribe((item) => void work(item)),
-          events,
-        );
-        await cluster.until(() => seenCount + seen.length === sentCount);
-        seenCount = sentCount;
-        for (const { kind } of seen) kinds.add(kind);
-        assert.deepEqual(
-          seen.splice(0).filter(({ user, value }) => !isRight(user, value)),
-          [],
-        );
-      },
-    );
+    const property = fc.property(chains, fc.array(event, { minLength: 3, maxLength: 6 }), async (names, events) => {
+      let items: rx.Observable<Item> = two.bus.observe('/in');
+      for (const name of names) items = items.pipe(steps[name]?.(work) ?? assert.fail(name));
+      await publish(
+        items.subscribe((item) => void work(item)),
+        events,
+      );
+      await cluster.until(() => seenCount + seen.length === sentCount);
+      seenCount = sentCount;
+      for (const { kind } of seen) kinds.add(kind);
+      assert.deepEqual(
+        seen.splice(0).filter(({ user, value }) => !isRight(user, value)),
+        [],
+      );
+    });
     // Each step also runs behind `map`, where no value is a known event.
     const burst = users.map((user) => ({ user, isLocal: false, pauseMs: 0 }));
     const examples = Object.keys(steps).map((name): [string[], typeof burst] => [['map', name], burst]);

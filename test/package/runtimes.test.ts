@@ -1,7 +1,6 @@
-/** A smoke test of the packed package on each Node.js of docs/reference/supported.md. `NODE_22` and `NODE_24` name the programs. */
+/** A smoke test of the packed package. */
 import assert from 'node:assert/strict';
 import { drawLabel } from '../integration/process-fixture.js';
-import { skipBecause } from '../servers/needs.js';
 import { installedFolder, installTimeoutMs } from './user-folder.js';
 
 /** Two nodes with a key, a call, a data folder, a rule, and a login by a package that is only an ES module. */
@@ -15,7 +14,7 @@ import { call, ClusterError, createMqttBroker, createNode, defineService, startR
 import { checkRuleNode } from 'scalebus/testing';
 
 const required = createRequire(import.meta.url)('scalebus');
-console.log(process.versions.node.split('.')[0], required.ClusterError === ClusterError, typeof checkRuleNode);
+console.log(required.ClusterError === ClusterError, typeof checkRuleNode);
 
 const key = 'the key of the smoke test, which is long';
 const one = createNode({ name: 'one', label: '${label}', key, port: 0, seeds: [], data: mkdtempSync('data-') });
@@ -45,24 +44,19 @@ await one.stop();
 `;
 const rule = 'name: double\nfrom: /in\nselect:\n  twice: value.celsius * 2.0\nto: /mqtt/out\n';
 
-describe('the package on each supported Node.js', function runtimes() {
+describe('the package on a supported Node.js', function runtimes() {
   this.timeout(installTimeoutMs);
 
-  for (const major of ['20', '22', '24']) {
-    it(`runs a cluster and the command line on Node.js ${major}, without a warning`, async function smoke() {
-      const node =
-        process.env[`NODE_${major}`] ?? (process.version.startsWith(`v${major}.`) ? process.execPath : undefined);
-      if (node === undefined) skipBecause(this, `NODE_${major} does not name the program of Node.js ${major}`);
-      const folder = await installedFolder();
-      folder.write('smoke.mjs', program(drawLabel()));
-      folder.write('smoke.yaml', rule);
-      const type = (words: string): Promise<string> => folder.type(`'${node}' --throw-deprecation ${words} 2>&1`);
+  it('runs a cluster and the command line without a warning', async () => {
+    const folder = await installedFolder();
+    folder.write('smoke.mjs', program(drawLabel()));
+    folder.write('smoke.yaml', rule);
+    const type = (words: string): Promise<string> => folder.type(`node --throw-deprecation ${words} 2>&1`);
 
-      const printed = await type('smoke.mjs');
-      assert.match(printed, new RegExp(`^${major} true function$[^]*^called$[^]*^\\{"twice":41\\}$`, 'm'));
-      assert.doesNotMatch(printed, /\(node:\d+\)/);
-      assert.match(await type('node_modules/.bin/scalebus check smoke.yaml'), /smoke\.yaml/);
-      assert.match(await type('node_modules/.bin/scalebus schema rule'), /^\{[^]*"select"/);
-    });
-  }
+    const printed = await type('smoke.mjs');
+    assert.match(printed, /^true function$[^]*^called$[^]*^\{"twice":41\}$/m);
+    assert.doesNotMatch(printed, /\(node:\d+\)/);
+    assert.match(await type('node_modules/.bin/scalebus check smoke.yaml'), /smoke\.yaml/);
+    assert.match(await type('node_modules/.bin/scalebus schema rule'), /^\{[^]*"select"/);
+  });
 });

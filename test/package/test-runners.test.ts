@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { drawLabel, rootFolder } from '../integration/process-fixture.js';
 import { joinTimeoutMs } from '../patient-join.js';
-import { skipBecause } from '../servers/needs.js';
 import { installedFolder, installTimeoutMs, packInto, UserFolder } from './user-folder.js';
 
 type Format = 'mjs' | 'cjs';
@@ -125,11 +124,7 @@ describe('a simulation of the package', function simulation() {
     }
   });
 
-  it('produces the same run 100 times, on Node.js 20 and 24, and lets the process exit', async function repeat() {
-    const nodes = ['20', '24'].map(
-      (major) => process.env[`NODE_${major}`] ?? (process.version.startsWith(`v${major}.`) ? process.execPath : ''),
-    );
-    if (nodes.includes('')) skipBecause(this, 'NODE_20 and NODE_24 do not name the programs of Node.js 20 and 24');
+  it('produces the same run 100 times, in two processes, and lets them exit', async () => {
     const folder = await installedFolder();
     const replay =
       'seed 7, step 1 at 0, step 2 at 20, step 3 at 900, kill a at 30 for 500, pause b at 910 for 2000, power * at 4000 for 100';
@@ -143,7 +138,7 @@ describe('a simulation of the package', function simulation() {
       }
       console.log(runs.size, ...runs, await explore(true, { seeds: 5 }), await explore(false).catch((error) => error.message));`,
     );
-    const [first = '', second] = await Promise.all(nodes.map((node) => folder.type(`'${node}' repeat.mjs`)));
+    const [first, second] = await Promise.all([folder.type('node repeat.mjs'), folder.type('node repeat.mjs')]);
     assert.match(first, /^1 \[\{"runs":1,"faults":3,[^]*replay: /);
     assert.equal(second, first);
   });

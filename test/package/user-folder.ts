@@ -22,7 +22,7 @@ export class UserFolder {
 
   /** Starts what a person types in a terminal. */
   start(line: string): Program {
-    // Only npm may need the machine's own authorities, and they slow down each start of Node.js 20.
+    // Only npm may need the machine's own authorities.
     const isNpm = /\bnpm /.test(line);
     const own = isNpm ? env : { ...env, NODE_EXTRA_CA_CERTS: '' };
     const whole = isNpm || this.#holderPid === undefined ? line : `exec ${inNamespaceOf(this.#holderPid, line)}`;

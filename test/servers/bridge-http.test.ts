@@ -42,7 +42,7 @@ describe('a bridge to a real database over HTTP', function httpBridge() {
     ]);
 
     const text = fc.string({ unit: fc.constantFrom(...'ab锅 ,="\\\n#'.split('')), minLength: 1, maxLength: 5 });
-    const samples = fc.sample(fc.tuple(text, text), { seed: 22, numRuns: 400 });
+    const samples = await fc.sample(fc.tuple(text, text), { seed: 22, numRuns: 400 });
     await rig.send(
       '/device/texts/a/message/property/report',
       ...samples.map(([device, note], at) => ({ device, timeMs: startMs + at, properties: { note } })),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createPrivateKey } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
-import { compressionsAlgorithms, Consumer, Producer, stringDeserializers } from '@platformatic/kafka';
+import { Consumer, Producer, stringDeserializers } from '@platformatic/kafka';
 import { quickJava } from '../../bench/harness/java-flags.js';
 import { buildJava, startJava } from '../../bench/harness/java.js';
 import type { LineProcess } from '../../bench/harness/line-process.js';
@@ -23,7 +23,7 @@ import { UserFolder } from '../package/user-folder.js';
 import { skipBecause } from './needs.js';
 
 /** Runs a bridge of this checkout with the client that is installed beside the program, for one record each way. */
-const secondClientProgram = (fields: object): string => `
+const otherClientProgram = (fields: object): string => `
 import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 
@@ -230,8 +230,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
   }
 
   for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const) {
-    it(`reads what Java wrote, and Java reads what it wrote, with the codec ${codec}`, async function exchange() {
-      if (!compressionsAlgorithms[codec].available) skipBecause(this, 'zstd needs Node.js 22.15');
+    it(`reads what Java wrote, and Java reads what it wrote, with the codec ${codec}`, async () => {
       const [out, source] = [await newTopic(1), await newTopic(1)];
       const got = rig.collect('/in');
       await writeWithJava(source, codec);
@@ -253,18 +252,16 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     });
   }
 
-  it('sends and receives with version 2 of the client', async function second() {
-    const node = process.env['NODE_22'];
-    if (node === undefined) skipBecause(this, 'NODE_22 does not name the program of Node.js 22');
+  it('sends and receives with the oldest client that is supported', async () => {
     const folder = new UserFolder();
     rig.onEnd(() => folder.stop().then(() => folder.remove()));
-    await folder.type('npm install --prefix . @platformatic/kafka@2');
+    await folder.type('npm install --prefix . @platformatic/kafka@1.35.0');
     const [out, source] = [await newTopic(2), await newTopic(2)];
     const fields = { ...forwardTo(out), ...readFrom(source), compression: 'snappy', ack: 'delivered' };
-    folder.write('run.mjs', secondClientProgram(fields));
+    folder.write('run.mjs', otherClientProgram(fields));
     await put(source, ['from outside']);
-    const printed = await folder.type(`'${node}' ${typescriptFlags.join(' ')} run.mjs`);
-    assert.match(printed, /^client 2\./m);
+    const printed = await folder.type(`node ${typescriptFlags.join(' ')} run.mjs`);
+    assert.match(printed, /^client 1\.35\./m);
     assert.match(printed, /^got from outside$/m);
     assert.equal((await read(out))[0]?.value, 2);
   });
@@ -313,7 +310,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
         // Answers with metadata have the broker's address.
         socket
           .removeAllListeners('data')
-          .on('data', (bytes) => (bytes.includes('127.0.0.1') ? listener?.(bytes) : socket.destroy()));
+          .on('data', (bytes: Buffer) => (bytes.includes('127.0.0.1') ? listener?.(bytes) : socket.destroy()));
       }
       for (const value of [2, 3]) {
         await rig.send('/out/a', value);

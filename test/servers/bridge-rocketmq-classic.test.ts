@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import zlib from 'node:zlib';
 import { checkBridgeEnd } from '../../src/testing/index.js';
 import { checkContract } from '../features/bridges/contract/contract.js';
 import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/connectors/connector-rig.js';
@@ -107,7 +106,7 @@ describe("a bridge to RocketMQ's classic protocol, with Apache's network layer a
 
   it('reads bodies that Java has compressed, with key and headers', async () => {
     const topic = await server.createTopic();
-    const codecs = ['ZLIB', 'LZ4', ...('zstdDecompressSync' in zlib ? ['ZSTD'] : [])];
+    const codecs = ['ZLIB', 'LZ4', 'ZSTD'];
     const value = Array.from({ length: 20_000 }, (_, n) => `reading ${n % 700}`);
     for (const codec of codecs) await server.put(topic, [value], { codec, tag: 'a' });
     const got: unknown[] = [];
@@ -121,9 +120,6 @@ describe("a bridge to RocketMQ's classic protocol, with Apache's network layer a
       got,
       codecs.map((codec) => [codec, 'a', value]),
     );
-    if (codecs.includes('ZSTD')) return;
-    await server.put(topic, [value], { codec: 'ZSTD' });
-    await rig.fails(/zstd, which needs Node.js 22.15/);
   });
 
   it('round-trips 100,000 records in order per key while the server is killed', async () => {

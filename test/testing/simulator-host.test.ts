@@ -34,7 +34,7 @@ describe('simulated host', () => {
     assert.deepEqual(ran, ['first@1', 'second@3', 'end@5', 'timer@7']);
   });
 
-  // Node.js 20, 22 and 24 do the same.
+  // Node.js does the same.
   it('reads packets before a timer that expires while an earlier one runs', () => {
     const { simulator, host, ran, log } = make({ eventCostMs: 4 });
     for (const dueMs of [1, 1, 3]) host.clock.setTimer(toMonotonicMs(dueMs), log(`timer of ${dueMs}`));

@@ -41,9 +41,9 @@ describe('simulator', () => {
     assert.equal(simulator.run(10), 1);
   });
 
-  it('agrees with a sorted list for any timers and cancels', () => {
+  it('agrees with a sorted list for any timers and cancels', async () => {
     const step = fc.record({ at: fc.integer({ min: 0, max: 50 }), cancel: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
         const simulator = new Simulator({ seed: 1 });
         const ran: number[] = [];

@@ -79,11 +79,9 @@ function listFieldNames(
 }
 
 function listValues(schemas: readonly FormSchema[]): Completion['options'] {
-  return (
-    schemas
-      .flatMap((schema) => schema.enum ?? (schema.type === 'boolean' ? [true, false] : (schema.offers ?? [])))
-      .map(String)
-      // YAML requires quotes around a string that begins with `*` or `%`.
-      .map((label) => ({ label, apply: /^[*%]/.test(label) ? `'${label}'` : label, info: '' }))
-  );
+  return schemas
+    .flatMap((schema) => schema.enum ?? (schema.type === 'boolean' ? [true, false] : (schema.offers ?? [])))
+    .map(String)
+    // YAML requires quotes around a string that begins with `*` or `%`.
+    .map((label) => ({ label, apply: /^[*%]/.test(label) ? `'${label}'` : label, info: '' }));
 }

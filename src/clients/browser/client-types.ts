@@ -31,7 +31,7 @@ export interface BrowserOptions {
    * Receives errors that no caller can catch: of handlers, and of refused subscriptions. @defaultValue console.error
    */
   readonly onError?: (error: ClusterError) => void;
-  /** The WebSocket class for runtimes without a global one, such as Node 20 with the package `ws`. */
+  /** The WebSocket class to use instead of the global one, such as that of the package `ws`. */
   readonly WebSocket?: new (url: string) => WebSocketLike;
 }
 

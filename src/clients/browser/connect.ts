@@ -1,3 +1,4 @@
+import type { BusEvent } from '../../cluster/bus/api.js';
 import type { ContractMethods, ServiceContract } from '../../cluster/rpc/contract.js';
 import { base64ToBytes } from '../../base/base64.js';
 import type { CancelToken } from '../../base/cancel.js';
@@ -115,7 +116,8 @@ class Client implements BrowserClient {
         {
           take: ({ type, value, count }) => {
             if (type === 'result') settleReady?.();
-            if (type === 'event') this.#runUserCode(() => handler(value));
+            // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the node sends an event as the value
+            if (type === 'event') this.#runUserCode(() => handler(value as BusEvent));
             // Besides events, the node sends `gap` when it has dropped some, and `result` to confirm the subscription.
             // If that confirmation follows a reconnect, report a gap too, because events were missed in between.
             else if (type === 'gap' || hasGap) this.#runUserCode(() => options.onGap?.(count));

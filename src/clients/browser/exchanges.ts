@@ -19,7 +19,8 @@ export function requestOnce<T>(link: SocketLink, request: object, options: Brows
       link,
       request,
       { ...options, timeoutMs: options.timeoutMs ?? 10_000 },
-      { take: ({ value }) => resolve(value), fail },
+      // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the request decides the type of its response
+      { take: ({ value }) => resolve(value as T), fail },
     );
   });
 }

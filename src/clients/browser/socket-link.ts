@@ -6,8 +6,8 @@ import type { WebSocketLike } from './client-types.js';
 export interface NodeMessage {
   readonly type: 'result' | 'error' | 'event' | 'item' | 'gap' | 'ping' | 'closed';
   readonly id: number;
-  /** The payload. Its type depends on the request, so it is declared as `never` and the receiver chooses it. */
-  readonly value: never;
+  /** The payload. Its type depends on the request. */
+  readonly value: unknown;
   readonly count?: number;
   readonly error: {
     readonly code: ErrorCode;

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Context, TextMapGetter, TextMapSetter } from '@opentelemetry/api';
-import { type AsyncContext, captureContext, hasImmutableContexts } from '../../io/nodejs/async-context.js';
+import { type AsyncContext, captureContext } from '../../io/nodejs/async-context.js';
 import { isSystemService } from '../access/system-names.js';
 import { captureContextRunner, type EnterContext } from './emit-in.js';
 import type { OpenContext } from './open-context.js';
@@ -34,13 +34,8 @@ interface ScopeStore {
   readonly context?: OpenContext | undefined;
 }
 
-/**
- * All nodes of a process share one storage. On Node 20 each storage adds work to every promise until it is disabled. A
- * simulation kills thousands of nodes without stopping them, so a storage for each node would pile up.
- */
+/** All nodes of a process share one storage. A store names its scope, so a node ignores the stores of the others. */
 const storage = new AsyncLocalStorage<ScopeStore | undefined>();
-/** Number of scopes in this process that use `storage` and have not stopped. */
-let storageUsers = 0;
 
 /**
  * Tracks which incoming call the running code belongs to, so that calls made by a handler inherit its deadline, its
@@ -48,10 +43,10 @@ let storageUsers = 0;
  * calling side reads it with `findInheritedLimits` and `inject`. On nodes with context propagation, it also stores the
  * request context of `node.context`.
  *
- * On Node 20 an AsyncLocalStorage slows down every promise of the process after its first use. With `inheritance:
- * 'lazy'` it is therefore not used until the program creates the node's first client or calls `current()`. Until then
- * only `#syncCall` holds the call, during the synchronous part of a handler. So if a handler creates the node's first
- * client after an `await`, that client finds no call to inherit from.
+ * Setting a store copies the async context, which costs time for each call. With `inheritance: 'lazy'` the storage is
+ * therefore not used until the program creates the node's first client or calls `current()`. Until then only
+ * `#syncCall` holds the call, during the synchronous part of a handler. So if a handler creates the node's first client
+ * after an `await`, that client finds no call to inherit from.
  *
  * The built-in (system) services create clients on every node, which would defeat the lazy mode. So their handlers do
  * not activate the storage, and rely on `#syncCall` until other code has activated it.
@@ -69,7 +64,7 @@ export class CallScope {
   readonly #cachedClock: Pick<TurnClock, 'reading'>;
   /** True once something may read the current call. Until then `run` does not use the storage. */
   #isTracking: boolean;
-  /** True while this scope is counted in `storageUsers`. */
+  /** True once this scope has set a store. */
   #usesStorage = false;
   /** The number of the clock reading during which the last check found no trace SDK, or 0. */
   #readingNumberWithoutSdk = 0;
@@ -107,7 +102,7 @@ export class CallScope {
    */
   runIn<T>(context: OpenContext | undefined, work: () => T): T {
     const stored = storage.getStore();
-    this.#useStorage();
+    this.#usesStorage = true;
     return storage.run({ scope: this, call: stored?.scope === this ? stored.call : undefined, context }, work);
   }
 
@@ -152,15 +147,6 @@ export class CallScope {
   /** Enables tracking, so that `current` works from now on. */
   enableTracking(): void {
     this.#isTracking = true;
-  }
-
-  /**
-   * Releases the shared AsyncLocalStorage. The last node disables it, because it slows down every promise on Node 20.
-   */
-  stop(): void {
-    if (this.#usesStorage) storageUsers -= 1;
-    this.#usesStorage = false;
-    if (storageUsers === 0) storage.disable();
   }
 
   /** Runs a handler with its call as the current one and inside the caller's trace. */
@@ -237,16 +223,11 @@ export class CallScope {
     this.#syncCall = call;
     try {
       if (!this.#isTracking || this.#avoidsStorage(call)) return work(input, call);
-      this.#useStorage();
+      this.#usesStorage = true;
       return runWithStore({ scope: this, call }, work, input, call);
     } finally {
       this.#syncCall = outer;
     }
-  }
-
-  #useStorage(): void {
-    if (!this.#usesStorage) storageUsers += 1;
-    this.#usesStorage = true;
   }
 
   /** True for a built-in handler in lazy mode, as long as nothing else on this node has used the storage. */
@@ -256,11 +237,10 @@ export class CallScope {
 }
 
 /**
- * Does the same as `storage.run`. With immutable contexts, that method copies all stores twice: to set its own, and to
- * set the previous one again. Returning to a captured context needs no second copy.
+ * Does the same as `storage.run`. That method copies all stores twice: to set its own, and to set the previous one
+ * again. Returning to a captured context needs no second copy.
  */
 function runWithStore(store: ScopeStore, work: Handler, input: unknown, call: CallContext): unknown {
-  if (!hasImmutableContexts) return storage.run(store, work, input, call);
   return captureContext().runInAsyncScope(enterAndRun, undefined, store, work, input, call);
 }
 
@@ -300,14 +280,6 @@ export async function outsideCalls<T>(work: () => Promise<T>): Promise<T> {
  */
 export function beginOutsideCalls<T>(work: () => T): T {
   return storage.getStore() === undefined ? work() : storage.run(undefined, work);
-}
-
-/**
- * Disables the shared storage after a simulation. Killed nodes never stop, so it would otherwise slow down all later
- * simulations. Its next use enables it again.
- */
-export function endCallStorage(): void {
-  storage.disable();
 }
 
 /** The global in which version 1 of the API stores the registered SDK, for all copies of the API in a process. */

@@ -70,9 +70,8 @@ export interface InferredMethod<Kind extends MethodKind, In, Out, Sent, Returned
  */
 export type MethodInput<Method> =
   Method extends MethodDefinition<MethodKind, infer In, unknown>
-    ?
-        | (Required<Method> extends { readonly given: { readonly input: infer Sent } } ? Sent | Extract<In, Sent> : In)
-        | GenericInput<Method, In>
+    ? | (Required<Method> extends { readonly given: { readonly input: infer Sent } } ? Sent | Extract<In, Sent> : In)
+      | GenericInput<Method, In>
     : never;
 
 /**

@@ -427,7 +427,6 @@ export class NodeRpc implements RpcManager, Startable {
     for (const unlisten of this.#unlisten) unlisten();
     this.#unlisten = [];
     this.#directory.stop();
-    this.#scope.stop();
     return Promise.resolve();
   }
 

@@ -89,11 +89,10 @@ export const rpcFields = fields(
     /** Sends the trace context and baggage of OpenTelemetry with calls. Costs nothing without a trace SDK. */
     tracing: boolean({ defaultValue: true }),
     /**
-     * Makes calls from a handler inherit its deadline and depth, and makes `current()` return the handler's call. On
-     * Node 20 this slightly slows down every promise in the process. `lazy` enables it on the node's first `client()`
-     * or `current()` call. If a handler that is already running creates that first client after an `await`, its
-     * deadline is not propagated, so create clients at startup or use `true`. With `false`, a handler must pass on
-     * `context.remainingMs()` itself.
+     * Makes calls from a handler inherit its deadline and depth, and makes `current()` return the handler's call.
+     * `lazy` enables it on the node's first `client()` or `current()` call. If a handler that is already running creates
+     * that first client after an `await`, its deadline is not propagated, so create clients at startup or use `true`.
+     * With `false`, a handler must pass on `context.remainingMs()` itself.
      */
     inheritance: choice([true, false, 'lazy'], { defaultValue: 'lazy' }),
     /** Maximum number of calls that this node serves at the same time. More are refused as `overloaded`. */

@@ -104,8 +104,8 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const metrics = registerBrokerMetrics(plan, broker);
   const listeners: OpenListener[] = [];
   onStop(() => metrics.stop());
-  onStop(async () => void (await Promise.all(listeners.map(({ stop }) => stop()))));
-  const closePorts = async (): Promise<void> => void (await Promise.all(listeners.map(({ closePort }) => closePort())));
+  onStop(() => endListeners(listeners, 'stop'));
+  const closePorts = (): Promise<void> => endListeners(listeners, 'closePort');
   const service = serveBroker(node, broker, closePorts);
   onStop(() => service.stop());
   onStop(() => broker.stop());
@@ -215,4 +215,8 @@ function registerBrokerMetrics({ node, counters }: BrokerPlan, { logins }: Broke
       brokerMetrics.sessionsAway.reading(sessionsAway),
     ];
   });
+}
+
+async function endListeners(listeners: readonly OpenListener[], step: 'stop' | 'closePort'): Promise<void> {
+  await Promise.all(listeners.map((listener) => listener[step]()));
 }

@@ -15,14 +15,12 @@ export function findNeededReplicas(
   streams: readonly StreamInfo[],
   healthy: readonly string[],
 ): NonNullable<NodeCondition['needed']> {
-  return (
-    streams
-      .flatMap((stream) => stream.partitions ?? stream)
-      // `home` is the leader of a stream, and `copyNodes` are its in-sync followers.
-      .flatMap(({ name, home, copyNodes = [] }) => {
-        const replicas = [home, ...copyNodes];
-        if (home !== leader || replicas.length !== 2 || healthy.every((node) => replicas.includes(node))) return [];
-        return replicas.map((node) => ({ node, reason: `stream ${name} has only 2 of its 3 replicas in sync` }));
-      })
-  );
+  return streams
+    .flatMap((stream) => stream.partitions ?? stream)
+    // `home` is the leader of a stream, and `copyNodes` are its in-sync followers.
+    .flatMap(({ name, home, copyNodes = [] }) => {
+      const replicas = [home, ...copyNodes];
+      if (home !== leader || replicas.length !== 2 || healthy.every((node) => replicas.includes(node))) return [];
+      return replicas.map((node) => ({ node, reason: `stream ${name} has only 2 of its 3 replicas in sync` }));
+    });
 }

@@ -8,9 +8,6 @@ import { AsyncResource, executionAsyncId } from 'node:async_hooks';
 /** A snapshot of the stores of all `AsyncLocalStorage` instances. */
 export type AsyncContext = Pick<AsyncResource, 'runInAsyncScope'>;
 
-/** From Node.js 24 on, a context is an immutable map of stores, and setting a store copies it. */
-export const hasImmutableContexts: boolean = Number.parseInt(process.versions.node, 10) >= 24;
-
 /**
  * Captures the current context for work that other code will start later. Much cheaper than
  * `AsyncLocalStorage.snapshot`.
@@ -24,9 +21,9 @@ export function captureContext(): AsyncContext {
 const rootContext = captureContext();
 
 /**
- * A cheap substitute for a new `AsyncResource`. Before Node.js 24, `enterWith` writes its store into the running
- * resource. An object that inherits from `rootContext` isolates such a store as a new resource would, but triggers no
- * async hooks.
+ * A cheap substitute for a new `AsyncResource`. With `--no-async-context-frame`, `enterWith` writes its store into the
+ * running resource. An object that inherits from `rootContext` isolates such a store as a new resource would, but
+ * triggers no async hooks.
  */
 class DerivedContext {
   declare readonly runInAsyncScope: AsyncContext['runInAsyncScope'];

@@ -54,7 +54,7 @@ interface Peer<Loaded> {
 
 const peers: { readonly [Name in keyof Peers]: Peer<Peers[Name]> } = {
   kafka: {
-    install: '@platformatic/kafka@1',
+    install: '@platformatic/kafka@2',
     versions: { '@platformatic/kafka': ['1.35.0'] },
     load: (fail) => import('@platformatic/kafka').catch(fail),
   },
@@ -64,7 +64,7 @@ const peers: { readonly [Name in keyof Peers]: Peer<Peers[Name]> } = {
     load: (fail) => import('mysql2').catch(fail),
   },
   nats: {
-    install: '@nats-io/transport-node@3.4 @nats-io/jetstream@3.4',
+    install: '@nats-io/transport-node@3 @nats-io/jetstream@3',
     versions: { '@nats-io/transport-node': ['3.4.0'], '@nats-io/jetstream': ['3.4.0'] },
     load: async (fail) => ({
       nats: await import('@nats-io/transport-node').catch(fail),
@@ -72,7 +72,7 @@ const peers: { readonly [Name in keyof Peers]: Peer<Peers[Name]> } = {
     }),
   },
   nodemailer: {
-    install: 'nodemailer@10',
+    install: 'nodemailer@11',
     versions: { nodemailer: ['6.9.0'] },
     load: (fail) => import('nodemailer').catch(fail),
   },

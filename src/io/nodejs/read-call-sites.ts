@@ -11,7 +11,7 @@ export function readCallSites(framesMax: number): readonly NodeJS.CallSite[] {
   Reflect.set(Error, 'prepareStackTrace', read);
   Reflect.set(Error, 'stackTraceLimit', framesMax + 1);
   try {
-    void new Error('only its frames are read').stack;
+    Reflect.get(new Error('only its frames are read'), 'stack');
   } finally {
     Reflect.set(Error, 'prepareStackTrace', prepareStackTrace);
     Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);

@@ -6,7 +6,7 @@ import { readHeapLimit, readNodeFlags } from './read-heap.js';
  * Newest Node.js version that is tuned. The effect of setting V8 flags at run time is not guaranteed, so later versions
  * keep their defaults until they are tested.
  */
-const nodeVersionMax = 24;
+const nodeVersionMax = 26;
 /**
  * Flags that show that the user tunes the heap, so it is left alone. With `--freeze-flags`, setting a flag would crash
  * the process.
@@ -20,10 +20,7 @@ const userFlags =
 const growingPercent = 50;
 /** Heap limit up to which V8 already chooses a smaller growth factor by itself. */
 const smallLimitBytes = 768 * 2 ** 20;
-/**
- * Size above which a semi-space stops doubling, so it typically ends at 16 MiB. That is the limit in Node.js 20 and 22,
- * while 24 grows to 64 MiB.
- */
+/** Size above which a semi-space stops doubling, so it typically ends at 16 MiB. */
 const semiSpaceBytes = 12 * 2 ** 20;
 /**
  * Largest heap that is shrunk. At this size, the GC that shrinks it pauses the process for up to 360 ms. In a larger

@@ -123,7 +123,10 @@ export class DatabasePool {
   async #end({ handle, connection, cancelIdleTimer }: PoolEntry): Promise<void> {
     cancelIdleTimer?.();
     const { clock, timeoutMs } = this.#options;
-    if (!handle.destroyed) await Promise.allSettled([within(clock, timeoutMs, (await connection).end())]);
+    if (!handle.destroyed) {
+      const opened = await connection;
+      await Promise.allSettled([within(clock, timeoutMs, opened.end())]);
+    }
     handle.destroy();
   }
 }

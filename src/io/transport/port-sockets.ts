@@ -13,14 +13,8 @@ const socketCount = 32;
  */
 const connectionsBeforeMoreSockets = 20;
 
-/**
- * Whether the system can distribute the connections of a port over several sockets. Node.js supports `reusePort` since
- * 22.12 and 23.1.
- */
-export function canReusePort(): boolean {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  return process.platform === 'linux' && (major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12));
-}
+/** Whether the system can distribute the connections of a port over several sockets. */
+export const canReusePort: boolean = process.platform === 'linux';
 
 /**
  * Listens on one port with several sockets, which forward their connections and errors to one server.

@@ -58,7 +58,7 @@ export function startListening(
       // Exclusive, so that two workers of one Node.js cluster do not share a port by accident.
       const exclusive = !isForClients || !isSupervised();
       if (local.host.startsWith('/')) server.listen({ path: local.host, exclusive, backlog });
-      else if (isForClients && exclusive && canReusePort()) sockets.listen(local, backlog).catch(fail);
+      else if (isForClients && exclusive && canReusePort) sockets.listen(local, backlog).catch(fail);
       else server.listen({ host: local.host, port: local.port, exclusive, backlog });
     } catch (cause) {
       fail(cause);

@@ -1,4 +1,4 @@
-import { connect, createServer, Socket, type SocketConstructorOpts } from 'node:net';
+import { connect, createServer, Socket, type BoundSocket } from 'node:net';
 import { type Address, addressToText } from '../../base/address.js';
 import type { Clock } from '../../base/clock.js';
 import { WarningLog } from '../../base/warning-log.js';
@@ -184,11 +184,8 @@ function moveToSharedBuffer(accepted: Socket, reader: SharedBufferReader): Socke
   Reflect.set(accepted, '_handle', null);
   // Without a handle this only removes the socket from its server.
   accepted.destroy();
-  const options: SocketConstructorOpts & { handle: object; onread: SharedBufferReader['onread'] } = {
-    handle,
-    onread: reader.onread,
-  };
-  return new Socket(options).setNoDelay(true);
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the declarations omit the handle of a connection
+  return new Socket({ handle: handle as BoundSocket, onread: reader.onread }).setNoDelay(true);
 }
 
 function readByEvents(socket: Socket, reader: SharedBufferReader): Socket {

@@ -301,10 +301,7 @@ export const processFields = fields({
    * instances are converted, and values that cannot be sent are refused.
    */
   checkValues: boolean({ defaultValue: false }),
-  /**
-   * Propagates `meta`, deadline, cancellation and trace from each handler to what it sends; see `node.context`. On Node
-   * 20 this makes every promise of the process a little slower.
-   */
+  /** Propagates `meta`, deadline, cancellation and trace from each handler to what it sends; see `node.context`. */
   context: boolean({ defaultValue: false }),
   /**
    * Functions that run around each handler of the program, of every kind; the first is the outermost. Setting this

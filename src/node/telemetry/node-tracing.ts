@@ -96,11 +96,6 @@ export class NodeTracing implements Tracing {
       : { traceId: ids.traceId, spanId: ids.spanId, ...findDevice(span?.topic ?? '') };
   }
 
-  /** Disables the AsyncLocalStorage, which on Node 20 slows down every promise of the process while it is enabled. */
-  pause(): void {
-    this.#storage.disable();
-  }
-
   #current(): OpenSpan | undefined {
     const span = this.#storage.getStore();
     return span?.isOpen === true ? span : undefined;

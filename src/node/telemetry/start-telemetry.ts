@@ -41,7 +41,6 @@ export function startTelemetry(
   });
   const setEnabled = (hasSpans: boolean, hasLines: boolean): void => {
     bus.setTracing(hasSpans ? tracing : undefined);
-    if (!hasSpans) tracing.pause();
     if (!(logger instanceof NodeLogger)) return;
     logger.tracing = hasSpans ? tracing : undefined;
     logger.feed = hasLines ? logFeed : undefined;

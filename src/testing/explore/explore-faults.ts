@@ -1,4 +1,3 @@
-import { endCallStorage } from '../../cluster/rpc/call-scope.js';
 import { choice, code, converted, count, duration, fields, list, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
 import type { Duration } from '../../config/units.js';
@@ -56,9 +55,6 @@ const exploreFields = fields({
   signal: code<AbortSignal>('an AbortSignal', (value) => typeof readField(value, 'throwIfAborted') === 'function'),
 });
 
-/** Number of `exploreFaults` calls in progress. */
-let searches = 0;
-
 /**
  * Runs a program on a simulated cluster with many seeds and injected faults, and rejects at the first run in which a
  * check fails. The error has a timeline of that run, shrunk to the steps and faults that cause the failure, and the
@@ -99,25 +95,18 @@ export async function exploreFaults(
     explored.fingerprint = (Math.imul(explored.fingerprint, 31) + result.fingerprint) >>> 0;
     return result;
   };
-  searches += 1;
-  try {
-    await loadFeatures([...features, rsocketLogins]);
-    // A plan is the seed, steps and faults of one run. The first run has no faults, unless it is a replay.
-    const first = await run(replay ?? { seed: 0, steps: drawSteps(new SeededRandom(0), steps), faults: [] }, []);
-    if (replay !== undefined) return explored;
-    assertSomeStepDone(first);
-    for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1) {
-      const random = new SeededRandom(seed).fork('plan');
-      // Each seed uses only some kinds, because one kind of fault can mask a bug that another would expose.
-      const faultKindsToDraw = faults.length === 0 ? [] : Array.from({ length: 3 }, () => pickRandom(random, faults));
-      await run({ seed, steps: drawSteps(random, steps), faults: [] }, faultKindsToDraw);
-    }
-    return explored;
-  } finally {
-    searches -= 1;
-    // The async context storage of calls is shared by all searches, so only the last one ends it.
-    if (searches === 0) endCallStorage();
+  await loadFeatures([...features, rsocketLogins]);
+  // A plan is the seed, steps and faults of one run. The first run has no faults, unless it is a replay.
+  const first = await run(replay ?? { seed: 0, steps: drawSteps(new SeededRandom(0), steps), faults: [] }, []);
+  if (replay !== undefined) return explored;
+  assertSomeStepDone(first);
+  for (let seed = firstSeed; seed < firstSeed + seeds; seed += 1) {
+    const random = new SeededRandom(seed).fork('plan');
+    // Each seed uses only some kinds, because one kind of fault can mask a bug that another would expose.
+    const faultKindsToDraw = faults.length === 0 ? [] : Array.from({ length: 3 }, () => pickRandom(random, faults));
+    await run({ seed, steps: drawSteps(random, steps), faults: [] }, faultKindsToDraw);
   }
+  return explored;
 }
 
 /**

@@ -13,10 +13,10 @@ describe('a bounded map', () => {
     assert.deepEqual(Object.fromEntries(map), { a: 3, c: 4 });
   });
 
-  it('matches a list of the most recently set entries', () => {
+  it('matches a list of the most recently set entries', async () => {
     const kinds = fc.oneof({ weight: 8, arbitrary: fc.constant('set') }, fc.constantFrom('delete', 'delete', 'clear'));
     const steps = fc.array(fc.tuple(kinds, fc.nat(7)), { maxLength: 200, size: 'max' });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(6), steps, (max, all) => {
         const map = new BoundedMap<number, number>(max);
         let list: [number, number][] = [];

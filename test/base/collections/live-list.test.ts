@@ -9,8 +9,8 @@ class Item implements Live<Item> {
 }
 
 describe('live list', () => {
-  it('matches the contents and order of a Set, and unlinks removed items', () => {
-    fc.assert(
+  it('matches the contents and order of a Set, and unlinks removed items', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), fc.nat(7)), { maxLength: 100 }), (steps) => {
         const items = Array.from({ length: 8 }, () => new Item());
         const list = new LiveList<Item>();

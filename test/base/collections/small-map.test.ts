@@ -5,7 +5,7 @@ import { SmallMap } from '../../../src/base/collections/small-map.js';
 const keys = ['', 'a', 'b'];
 
 describe('SmallMap', () => {
-  it('matches the entries and order of a Map for any sequence of operations', () => {
+  it('matches the entries and order of a Map for any sequence of operations', async () => {
     const steps = fc.array(fc.tuple(fc.constantFrom('set', 'delete', 'clear'), fc.constantFrom(...keys)));
     const read = (map: SmallMap<string, number> | Map<string, number>): unknown => [
       map.size,
@@ -13,7 +13,7 @@ describe('SmallMap', () => {
       [...map.values()],
       keys.map((key) => [map.has(key), map.get(key)]),
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => {
         const [small, model] = [new SmallMap<string, number>(), new Map<string, number>()];
         for (const [value, [kind, key]] of all.entries()) {

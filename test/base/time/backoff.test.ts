@@ -15,9 +15,9 @@ describe('backoff', () => {
     assert.equal(retryDelayMs({ backoffMs: 0, backoffMaxMs: 1000 }, 2000), 0);
   });
 
-  it('is shortened by at most half with jitter, and never exceeds its maximum', () => {
+  it('is shortened by at most half with jitter, and never exceeds its maximum', async () => {
     const settings = fc.record({ backoffMs: fc.nat(1e6), backoffMaxMs: fc.nat(1e9) });
-    fc.assert(
+    await fc.assert(
       fc.property(settings, fc.nat(5000), fc.nat(), (given, earlier, seed) => {
         const fullMs = retryDelayMs(given, earlier);
         const pauseMs = retryDelayMs(given, earlier, new SeededRandom(seed));

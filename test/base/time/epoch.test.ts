@@ -3,8 +3,8 @@ import * as fc from 'fast-check';
 import { findEpochMs, findIsoTimeMs } from '../../../src/base/time/epoch.js';
 
 describe('external timestamps', () => {
-  it('parse to the same time in every unit, and with a fraction of any length', () => {
-    fc.assert(
+  it('parse to the same time in every unit, and with a fraction of any length', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1e12, max: 4e12 }), (timeMs) => {
         const counts = [timeMs / 1000, timeMs, timeMs * 1000, Number(`${timeMs}000000`)];
         deepEqual(counts.map(findEpochMs), [timeMs, timeMs, timeMs, timeMs]);

@@ -25,9 +25,9 @@ describe('a rate limit', () => {
     }
   });
 
-  it('never exceeds burst plus rate in any interval', () => {
+  it('never exceeds burst plus rate in any interval', async () => {
     const gaps = fc.array(fc.nat(50), { maxLength: 150, size: 'max' });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 100 }), fc.integer({ min: 1, max: 10 }), gaps, (rate, burst, gapsMs) => {
         const limit = new RateLimit(rate, burst);
         let nowMs = 0;

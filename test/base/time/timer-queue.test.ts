@@ -3,10 +3,10 @@ import * as fc from 'fast-check';
 import { TimerQueue } from '../../../src/base/time/timer-queue.js';
 
 describe('a timer queue', () => {
-  it('matches a sorted list, and preserves insertion order for equal times', () => {
+  it('matches a sorted list, and preserves insertion order for equal times', async () => {
     const kinds = fc.constantFrom('add', 'add', 'add', 'add', 'add', 'take', 'take', 'keep');
     const steps = fc.array(fc.tuple(kinds, fc.nat(20)), { maxLength: 300, size: 'max' });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => {
         const queue = new TimerQueue<number>();
         let list: { readonly atMs: number; readonly item: number }[] = [];

@@ -150,7 +150,7 @@ describe('timer wheel', () => {
     }
   });
 
-  it('matches a sorted list for any sequence of sets, cancels and waits', () => {
+  it('matches a sorted list for any sequence of sets, cancels and waits', async () => {
     const command = fc.oneof(
       fc.record({
         kind: fc.constant('set' as const),
@@ -164,7 +164,7 @@ describe('timer wheel', () => {
         inMs: fc.oneof(fc.nat(50), fc.nat(3000), fc.nat(1_000_000)),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(command, { maxLength: 60 }), fc.nat(1000), fc.boolean(), (commands, startMs, mayLeave) => {
         const simulator = Object.assign(new Simulator({ seed: 1 }), { mayLeaveTimer: () => mayLeave });
         simulator.run(startMs / 7);

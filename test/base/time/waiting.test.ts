@@ -82,7 +82,7 @@ describe('waiting', () => {
       { maxLength: 4 },
     );
     await fc.assert(
-      fc.asyncProperty(times, async (eventsMs) => {
+      fc.property(times, async (eventsMs) => {
         clock = new CountingClock({ seed: 1 });
         const sources = eventsMs.map((eventMs) => {
           const source = new Listeners<void>();

@@ -197,7 +197,7 @@ describe('the import of a mosquitto.conf', () => {
     const damaged = fc.tuple(lines, values).map(([line, value]) => line.replace(/\S+$/, () => value));
     const files = fc.array(fc.oneof({ arbitrary: lines, weight: 12 }, damaged), { maxLength: 16, size: 'max' });
     let takenCount = 0;
-    const property = fc.asyncProperty(files, async (file) => {
+    const property = fc.property(files, async (file) => {
       const [result] = await Promise.allSettled([convert(file.join('\n'))]);
       if (result.status === 'rejected') {
         return assert.match(String(result.reason), /conf:\d+: \w+: expected|same address/);

@@ -148,10 +148,10 @@ describe('the import of the bridges of NanoMQ', () => {
     it(`refuses with ${String(message)}`, () => assert.rejects(convert(text), message));
   }
 
-  it('parses any JSON document of strings like JSON.parse', () => {
+  it('parses any JSON document of strings like JSON.parse', async () => {
     const text = fc.string().filter((one) => one !== '__proto__');
     const value = fc.oneof(text, fc.array(text), fc.dictionary(text, text, { noNullPrototype: true }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(text, value, { noNullPrototype: true }), fc.nat(2), (document, indent) => {
         const content = readHocon({ path, text: JSON.stringify(document, undefined, indent) });
         assert.deepEqual(toPlain({ line: 1, content }), document);
@@ -162,15 +162,11 @@ describe('the import of the bridges of NanoMQ', () => {
 
   it('converts or rejects any corrupt file @slow', () =>
     fc.assert(
-      fc.asyncProperty(
-        fc.nat(plant.length),
-        fc.nat(20),
-        fc.constantFrom(...'{}[]",=.#\n\\ x'.split('')),
-        (at, cut, put) =>
-          convert(plant.slice(0, at) + put + plant.slice(at + cut)).then(
-            () => true,
-            (error: unknown) => error instanceof ClusterError && error.code === 'invalid-options',
-          ),
+      fc.property(fc.nat(plant.length), fc.nat(20), fc.constantFrom(...'{}[]",=.#\n\\ x'.split('')), (at, cut, put) =>
+        convert(plant.slice(0, at) + put + plant.slice(at + cut)).then(
+          () => true,
+          (error: unknown) => error instanceof ClusterError && error.code === 'invalid-options',
+        ),
       ),
       { seed: 34, numRuns: 300 },
     ));

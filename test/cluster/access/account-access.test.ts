@@ -1,3 +1,4 @@
+/* oxlint-disable typescript/no-deprecated -- the old name `allows` must keep working */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
@@ -45,14 +46,14 @@ describe('account access', () => {
     assert.equal(access.allows('ann', 'publish', '/device/boiler/b2'), true);
   });
 
-  it('checks any name without throwing', () => {
+  it('checks any name without throwing', async () => {
     const access = accessOf({ hall1: { key, publish: ['/a/**', '/b/*'], serve: ['one'] } });
     const rights = fc.constantFrom('publish', 'subscribe', 'request', 'answer', 'call', 'serve', 'follow');
     const check = fc.property(fc.string(), rights, fc.string(), (account, right, name) => {
       assert.equal(typeof access.principalOf(account).allows(right, name), 'boolean');
       assert.equal(access.principalOf('hall1').allows('subscribe', name), false);
     });
-    fc.assert(check, { seed: 1 });
+    await fc.assert(check, { seed: 1 });
   });
 
   it('reports errors in accounts and roles', () => {

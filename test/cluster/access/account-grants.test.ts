@@ -10,7 +10,7 @@ const toPath = (...parts: string[]): fc.Arbitrary<string[]> =>
 const grantsOf = (subscribe: readonly string[]) => permissionsToGrants({ ...noPermissions, subscribe }, () => ({}));
 
 describe('a permission with alternatives', () => {
-  it('grants the same as its expanded patterns', () => {
+  it('grants the same as its expanded patterns', async () => {
     const first = fc.constantFrom('mqtt', 'a,mqtt', 'a,b', '*');
     const cases = [
       first,
@@ -33,7 +33,7 @@ describe('a permission with alternatives', () => {
         assert.equal(whole['mqtt-subscribe']?.(wish), isGranted);
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 300 });
+    await fc.assert(property, { seed: 1, numRuns: 300 });
   });
 });
 

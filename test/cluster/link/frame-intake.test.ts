@@ -26,7 +26,7 @@ function open(scheduler: ClientScheduler, login: string, onBytes?: () => void) {
 describe('the intake of a link', () => {
   const flood = toFrames(Array(2000).fill(1));
 
-  it('passes on all bytes in order, however they are chunked, although their buffer is reused @slow', () => {
+  it('passes on all bytes in order, however they are chunked, although their buffer is reused @slow', async () => {
     const lengths = fc.array(fc.constantFrom(0, 1, 6, 6, 6, 6, 257), { minLength: 300, maxLength: 400 });
     const property = fc.property(lengths, fc.integer({ min: 1, max: 20_000 }), (all, chunkBytes) => {
       const clock = new Simulator({ seed: 1 });
@@ -41,7 +41,7 @@ describe('the intake of a link', () => {
       clock.run(1);
       assert.ok(wasPaused && !side.isPaused && Buffer.from(side.got).equals(bytes));
     });
-    fc.assert(property, fuzzRuns(10));
+    await fc.assert(property, fuzzRuns(10));
   });
 
   it('serves another login before all the links of a busy one have been served', () => {

@@ -19,8 +19,8 @@ describe('call metadata', () => {
     { noNullPrototype: true },
   );
 
-  it('round-trips, and registers the route', () => {
-    fc.assert(
+  it('round-trips, and registers the route', async () => {
+    await fc.assert(
       fc.property(head, fc.integer({ min: 1, max: 4096 }), (written, number) => {
         const writer = new ByteWriter();
         const known = new Map<number, Route>();
@@ -62,7 +62,7 @@ describe('call metadata', () => {
     assert.ok(writer.length <= 6, `${writer.length} bytes`);
   });
 
-  it('refuses incomplete metadata, unknown routes and random bytes, and limits the routes that it remembers', () => {
+  it('refuses incomplete metadata, unknown routes and random bytes, and limits the routes that it remembers', async () => {
     const writer = new ByteWriter();
     writeCallMetadata(
       writer,
@@ -79,7 +79,7 @@ describe('call metadata', () => {
       { remainingMs: 5, depth: 1, headers: undefined },
     );
     assert.equal(readCallMetadata(new ByteReader(writer.view()), new Map(), wireVersion), undefined);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         const known = new Map<number, Route>();
         readCallMetadata(new ByteReader(bytes), known, wireVersion);
@@ -90,14 +90,14 @@ describe('call metadata', () => {
     );
   });
 
-  it('round-trips composite metadata with well-known and custom media types', () => {
+  it('round-trips composite metadata with well-known and custom media types', async () => {
     const name = fc.stringMatching(/^[a-z][a-z.-]{0,30}$/);
     const headers = fc.dictionary(name, fc.string({ maxLength: 40 }), {
       maxKeys: 8,
       minKeys: 1,
       noNullPrototype: true,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(headers, fc.constantFrom('application/json', 'application/x.other', undefined), (given, dataType) => {
         const bytes = writeCompositeMetadata({ tag: 'thermostat/read', dataType, headers: given });
         assert.deepEqual(readCompositeMetadata(bytes), {

@@ -29,7 +29,6 @@ describe('call scope', () => {
     });
     assert.deepEqual(await seen, [true, 'ann']);
     users.disable();
-    scope.stop();
   });
 
   it('adds nothing when no SDK is registered', () => {

@@ -3,9 +3,9 @@ import * as fc from 'fast-check';
 import { InputCopies } from '../../../src/cluster/rpc/input-copies.js';
 
 describe('copies of inputs', () => {
-  it('keep their bytes while others are released and reused', () => {
+  it('keep their bytes while others are released and reused', async () => {
     const lengths = fc.constantFrom(0, 1, 100, 101, 1024, 1025, 2000, 2048, 16_384, 16_896, 16_897);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(lengths, fc.boolean()), { maxLength: 60, size: 'max' }), (steps) => {
         const copies = new InputCopies();
         const kept: (readonly [Uint8Array, Buffer])[] = [];

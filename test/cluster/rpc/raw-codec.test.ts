@@ -19,14 +19,14 @@ describe('raw codec', () => {
     }
   });
 
-  it('gives each value of a chunk its own bytes, which stay intact when the chunk is reused', () => {
+  it('gives each value of a chunk its own bytes, which stay intact when the chunk is reused', async () => {
     const codec = createRawCodec();
     const views = [new PayloadView(), new PayloadView()];
     const memory = new Uint8Array(20_000);
     const values = fc.array(fc.tuple(fc.nat(30), fc.oneof(fc.nat(200), fc.nat(1500))), { maxLength: 40 });
     const reads = fc.array(fc.tuple(fc.boolean(), fc.boolean(), fc.nat(3), values), { maxLength: 12 });
     let fill = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(reads, (all) => {
         const copies: { readonly copy: Uint8Array; readonly fill: number }[] = [];
         for (const [isOther, isWhole, offset, parts] of all) {

@@ -3,7 +3,6 @@ import { ClusterError, mayHaveRun, readField } from '../../../src/base/errors.js
 import { errorToStatus } from '../../../src/base/http-status.js';
 import { createLogger } from '../../../src/base/logger.js';
 import { sleep } from '../../../src/base/time/waiting.js';
-import { endCallStorage } from '../../../src/cluster/rpc/call-scope.js';
 import { openConsole } from '../../../src/console/open-console.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
@@ -41,8 +40,6 @@ export async function runCalls(side: CallsSide): Promise<Observations> {
     await sim.settle(makeCalls(sim, side, record), 3_600_000);
   } catch (error) {
     record('failure', inspect(error));
-  } finally {
-    endCallStorage();
   }
   return observations;
 }

@@ -12,14 +12,14 @@ import { connect, nodes, numbers, otherNode, startBrokers, total } from './clust
 const stored = { clean: false, properties: { sessionExpiryInterval: 3600 } };
 
 describe('a delayed message', () => {
-  it('takes a delay in seconds or a Unix time, and any topic', () => {
+  it('takes a delay in seconds or a Unix time, and any topic', async () => {
     const nowMs = 1_800_000_000_000;
     const property = fc.property(fc.nat(42_949_669), fc.stringMatching(/^[a-z/$ ]{1,20}$/), (seconds, topic) => {
       for (const time of [seconds, nowMs / 1000 + seconds]) {
         assert.deepEqual(findDelayedTopic(`$delayed/${time}/${topic}`, nowMs), { topic, delayMs: seconds * 1000 });
       }
     });
-    fc.assert(property, { seed: 60 });
+    await fc.assert(property, { seed: 60 });
     for (const rest of ['', '5', '5/', 'x/a', '-1/a', '1.5/a', '42949670/a', '1/$delayed/1/a']) {
       assert.equal(findDelayedTopic(`$delayed/${rest}`, nowMs), undefined, rest);
     }

@@ -25,7 +25,7 @@ function createIndex(topics: readonly string[], clock = new Simulator({ seed: 1 
 }
 
 describe('the index of the retained topics of a node', () => {
-  it('finds exactly the slots with a matching topic', () => {
+  it('finds exactly the slots with a matching topic', async () => {
     // The characters `-` and `0` sort directly around the slash.
     const names = ['', 'a', 'a-', 'a0', 'b', '$a'];
     const topics = fc.array(fc.constantFrom(...names), { minLength: 1, maxLength: 3 }).map((all) => all.join('/'));
@@ -43,7 +43,7 @@ describe('the index of the retained topics of a node', () => {
         }
       },
     );
-    fc.assert(property, { seed: 1, numRuns: 60 });
+    await fc.assert(property, { seed: 1, numRuns: 60 });
   });
 
   it('skips the topics of other devices, and ends a long search', () => {

@@ -71,10 +71,10 @@ describe('the records that an edge sends to its hub', () => {
     assert.deepEqual([refused, isCopied], [0, false]);
   });
 
-  it('are skipped if outside the scope, and the others keep their sequences and timestamps', () => {
+  it('are skipped if outside the scope, and the others keep their sequences and timestamps', async () => {
     const own = '/device/boiler/b1/x';
     const topic = fc.constantFrom(own, '/device/boiler/b2/x', '/$tenant/acme/x', '/audit/console', 'x');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(topic, { minLength: 1 }), (topics) => {
         const { events, refused } = screen(topics, { account: { devices: ['boiler/b1'] } });
         const expected = topics.flatMap((one, index) => (one === own ? [[own, index + 1, index + 1]] : []));
@@ -101,7 +101,7 @@ describe('the records that an edge sends to its hub', () => {
     );
   });
 
-  it('reach a reader only if it can decode them, whatever their bytes are @slow', () => {
+  it('reach a reader only if it can decode them, whatever their bytes are @slow', async () => {
     const padding = fc.constantFrom('', '', '', 'x'.repeat(70_000));
     const sample = fc.anything({
       withDate: true,
@@ -117,7 +117,7 @@ describe('the records that an edge sends to its hub', () => {
       const { events, gaps } = screenValues(values);
       assert.equal(events.length + gaps.length, values.length);
     });
-    fc.assert(property, fuzzRuns(50));
+    await fc.assert(property, fuzzRuns(50));
   });
 
   it('are stored in batches that a reader can process in one event loop turn', () => {

@@ -33,7 +33,7 @@ describe('the encoding of keyed objects', () => {
     assert.deepEqual(wire.readRecord(record).reminders, [{ ...plain, atMs: 6 }]);
   });
 
-  it('round-trips calls, even after later ones were written', () => {
+  it('round-trips calls, even after later ones were written', async () => {
     const input = fc.oneof(
       fc.maxSafeInteger(),
       fc.constant(undefined),
@@ -41,7 +41,7 @@ describe('the encoding of keyed objects', () => {
       fc.array(fc.boolean()),
     );
     const calls = fc.array(fc.tuple(fc.string({ unit: anyCharacter, maxLength: 64 }), input));
-    fc.assert(
+    await fc.assert(
       fc.property(calls, (given) => {
         const read = given.map((call) => wire.writeCall(0, ...call)).map((bytes) => wire.readCall(bytes));
         assert.deepEqual(
@@ -53,8 +53,8 @@ describe('the encoding of keyed objects', () => {
     );
   });
 
-  it('throws only its own errors for a corrupt record', () => {
-    fc.assert(
+  it('throws only its own errors for a corrupt record', async () => {
+    await fc.assert(
       fc.property(fc.nat(stored.length), fc.uint8Array(), (at, tail) => {
         const bytes = Buffer.concat([stored.subarray(0, at), tail]);
         findReminderTime(bytes);

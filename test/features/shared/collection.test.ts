@@ -42,7 +42,7 @@ describe('a shared collection', () => {
     assert.equal(collection.read('new', 1), '1');
   });
 
-  it('decodes arbitrary bytes, or rejects them with its own error', () => {
+  it('decodes arbitrary bytes, or rejects them with its own error', async () => {
     const property = fc.property(
       fc.uint8Array(),
       fc.constantFrom(bytesToPage, bytesToRequest, findRecord),
@@ -54,6 +54,6 @@ describe('a shared collection', () => {
         }
       },
     );
-    fc.assert(property, { seed: 1, numRuns: 2000 });
+    await fc.assert(property, { seed: 1, numRuns: 2000 });
   });
 });

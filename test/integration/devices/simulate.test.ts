@@ -252,7 +252,7 @@ describe('simulated devices', function () {
         versions.push(packet.protocolVersion);
         send({ cmd: 'connack', reasonCode: 0, sessionPresent: false });
       });
-      socket.on('data', (bytes) => reader.parse(bytes)).on('error', () => socket.destroy());
+      socket.on('data', (bytes: Buffer) => reader.parse(bytes)).on('error', () => socket.destroy());
     }).listen(0, '127.0.0.1');
     brokers.onEnd(() => server.close());
     await once(server, 'listening');

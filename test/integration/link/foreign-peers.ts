@@ -11,7 +11,7 @@ export const compositeMime = 'message/x.rsocket.composite-metadata.v0';
 
 /** The class that a CommonJS module exports as its default, however the loader wraps it. */
 export function classOf<T>(module: { readonly default: T }): T {
-  return 'default' in module ? module.default : module;
+  return Object.hasOwn(module, 'default') ? module.default : (module as T);
 }
 
 /** The bytes of a payload; empty if it has none. */

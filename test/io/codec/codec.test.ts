@@ -21,11 +21,11 @@ checkCodec(runner, 'plain msgpack', () => createPlainMsgpackCodec(), 'json');
 checkCodec(runner, 'json', () => jsonCodec, 'json');
 
 describe('codec', () => {
-  it('round-trips random data, on lanes and outside of them @slow', () => {
+  it('round-trips random data, on lanes and outside of them @slow', async () => {
     const codec = createMsgpackCodec();
     const encoder = codec.createEncoder(new Set(codec.capabilities));
     const decoder = codec.createDecoder();
-    fc.assert(
+    await fc.assert(
       fc.property(anyData, (value) => {
         assert.equal(findDataError(value), undefined);
         assert.deepEqual(codec.decode(codec.encode(value)), value);

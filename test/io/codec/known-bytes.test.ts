@@ -153,7 +153,7 @@ function change(part: object, isRemoving: boolean): void {
 describe('a snapshot of a value', function () {
   this.timeout(600_000);
 
-  it('matches until a part is changed, added or removed @slow', () => {
+  it('matches until a part is changed, added or removed @slow', async () => {
     const anything = fc.anything({
       key: fc.string().filter((key) => key !== '__proto__'),
       withBigInt: true,
@@ -170,7 +170,7 @@ describe('a snapshot of a value', function () {
       change(must(parts[at % parts.length], 'a part'), isRemoving);
       assert.ok(!snapshot.matches(value));
     });
-    fc.assert(property, fuzzRuns(200));
+    await fc.assert(property, fuzzRuns(200));
   });
 
   it('detects swapped parts, a renamed field, and the sign of zero', () => {

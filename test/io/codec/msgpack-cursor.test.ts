@@ -34,7 +34,7 @@ function cutItems(bytes: Uint8Array): { readonly parts: Uint8Array[]; readonly e
 }
 
 describe('a MessagePack cursor', () => {
-  it('finds the bytes of each item, and refuses truncated input', () => {
+  it('finds the bytes of each item, and refuses truncated input', async () => {
     const property = fc.property(records, fc.nat(), ({ items, bytes }, cut) => {
       const { parts, end } = cutItems(bytes);
       const found = parts.map((part) => codec.decode(Buffer.from([plainByte, ...part])));
@@ -42,10 +42,10 @@ describe('a MessagePack cursor', () => {
       assert.equal(end, bytes.length);
       assert.throws(() => cutItems(bytes.subarray(0, cut % bytes.length)), { code: 'invalid-value' });
     });
-    fc.assert(property, fuzzRuns(60));
+    await fc.assert(property, fuzzRuns(60));
   });
 
-  it('stays within the bounds of malformed input, or refuses it', () => {
+  it('stays within the bounds of malformed input, or refuses it', async () => {
     const property = fc.property(mutated(records.map(({ bytes }) => bytes)), (bytes) => {
       try {
         return cutItems(bytes).end <= bytes.length;
@@ -53,7 +53,7 @@ describe('a MessagePack cursor', () => {
         return readField(error, 'code') === 'invalid-value';
       }
     });
-    fc.assert(property, fuzzRuns(60));
+    await fc.assert(property, fuzzRuns(60));
   });
 
   it('ends each token where the scanner does', () => {

@@ -19,7 +19,7 @@ const fractions = Array.from({ length: 100 }, (_, at) => at + 0.5);
 describe('a long list of numbers that is read in slices', () => {
   after(() => setFlagsFromString('--no-allow-natives-syntax'));
 
-  it('has the same items as when decoded in one step, whatever it contains', () => {
+  it('has the same items as when decoded in one step, whatever it contains', async () => {
     const number = fc.oneof(fc.double(), fc.integer(), fc.integer({ min: -200, max: 300 }), fc.maxSafeInteger());
     const other = fc.constantFrom<unknown>('a', null, 1n, { id: 1 }, [1.5]);
     const lists = fc.tuple(fc.array(number, { minLength: 64, maxLength: 70 }), fc.array(other, { maxLength: 2 }));
@@ -30,7 +30,7 @@ describe('a long list of numbers that is read in slices', () => {
         assert.deepEqual(read(bytes), codec.decode(codec.encode(value)));
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 40 });
+    await fc.assert(property, { seed: 1, numRuns: 40 });
   });
 
   it('is sized and validated like any other list, even after a program has changed it', () => {

@@ -36,10 +36,10 @@ describe('record reader', () => {
     assert.equal(reader.read(bytes, 11, 10 + packed.length), notRead);
   });
 
-  it('reads corrupt bytes like the general path, or falls back to it @slow', () => {
+  it('reads corrupt bytes like the general path, or falls back to it @slow', async () => {
     const readers = [openReader(true), openReader(false)];
     const damage = fc.array(fc.tuple(fc.nat(150), fc.integer({ min: 0, max: 255 })), { minLength: 1, maxLength: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(1000), damage, fc.nat(150), (index, changes, cut) => {
         const bytes = pack([event(index), { a: [index, null], b: true }]);
         for (const [at, byte] of changes) if (at < bytes.length) bytes[at] = byte;

@@ -9,8 +9,8 @@ import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
 import { dataDepthMax } from '../../../src/base/data.js';
 
 describe('record writer', () => {
-  it('writes values that the scanner accepts and msgpackr reads @slow', () => {
-    fc.assert(
+  it('writes values that the scanner accepts and msgpackr reads @slow', async () => {
+    await fc.assert(
       fc.property(fc.array(simpleValue, { minLength: 1, maxLength: 4 }), (values) => {
         const encoder = createMsgpackCodec({ compiledShapes: false }).createEncoder(new Set());
         const writer = new ByteWriter(8);

@@ -32,7 +32,7 @@ class Box extends Row {}
 registerClass('Box', Box);
 
 describe('instances of classes that are not registered', () => {
-  it('arrive as JSON would deliver them', () => {
+  it('arrive as JSON would deliver them', async () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 5 },
@@ -42,7 +42,7 @@ describe('instances of classes that are not registered', () => {
         tie('value').map((inner) => ({ secret: 1, toJSON: () => ({ inner, run: carry }) })),
       ),
     }));
-    fc.assert(fc.property(value, (one) => assert.deepEqual(carry(one), JSON.parse(JSON.stringify(one)))));
+    await fc.assert(fc.property(value, (one) => assert.deepEqual(carry(one), JSON.parse(JSON.stringify(one)))));
   });
 
   it('arrive as their fields without a toJSON, like a plain object that hides it', () => {
@@ -83,7 +83,7 @@ describe('instances of classes that are not registered', () => {
 });
 
 describe('registerClass', () => {
-  it('restores instances at any position, with every writer and reader', () => {
+  it('restores instances at any position, with every writer and reader', async () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 4 },
@@ -106,7 +106,7 @@ describe('registerClass', () => {
         assert.deepEqual(finishNow(must(decoder.decodeInSlices?.(bytes), 'work')), one);
       }
     };
-    fc.assert(fc.property(value, check));
+    await fc.assert(fc.property(value, check));
   });
 
   it('writes only what earlier releases can store and forward, in any form', () => {

@@ -28,8 +28,8 @@ describe('compiled shapes', () => {
     assert.ok(bytes.length < 100, String(bytes.length));
   });
 
-  it('round-trip random objects to receivers with and without generated code @slow', () => {
-    fc.assert(
+  it('round-trip random objects to receivers with and without generated code @slow', async () => {
+    await fc.assert(
       fc.property(fc.array(anyObject, { minLength: 1, maxLength: 3 }), (objects) => {
         const lane = new Lane();
         for (let round = 0; round < 12; round += 1) for (const object of objects) lane.carry(object);
@@ -38,8 +38,8 @@ describe('compiled shapes', () => {
     );
   });
 
-  it('round-trip fields whose type changes from one value to the next', () => {
-    fc.assert(
+  it('round-trip fields whose type changes from one value to the next', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(leaf, leaf), { minLength: 12, maxLength: 30 }), (pairs) => {
         const lane = new Lane();
         for (const [first, second] of pairs) lane.carry({ first, inner: { second, fixed: 'x' } });
@@ -281,8 +281,8 @@ describe('compiled shapes', () => {
 });
 
 describe('shape definitions', () => {
-  it('survive a round trip', () => {
-    fc.assert(
+  it('survive a round trip', async () => {
+    await fc.assert(
       fc.property(anyObject, (object) => {
         const shape = describeShape(object);
         if (shape === undefined) return;

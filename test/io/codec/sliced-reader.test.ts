@@ -45,7 +45,7 @@ describe('decoding in slices', function () {
     .tuple(anything, fc.date({ noInvalidDate: true }))
     .map(([value, at]) => ({ kind: 'event', value, at }));
 
-  it('matches decoding in one step, and refuses at the same memory limit @slow', () => {
+  it('matches decoding in one step, and refuses at the same memory limit @slow', async () => {
     const forms = new Set<unknown>();
     const property = fc.property(values, fc.integer({ min: 300, max: 3000 }), (value, heapBytesMax) => {
       for (const { bytes, inSlices, atOnce } of send(value)) {
@@ -59,11 +59,11 @@ describe('decoding in slices', function () {
         );
       }
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
     assert.deepEqual(forms, new Set([0, 1, 2, 3]));
   });
 
-  it('accepts no corrupt bytes that decoding in one step refuses @slow', () => {
+  it('accepts no corrupt bytes that decoding in one step refuses @slow', async () => {
     const property = fc.property(values, fc.nat(), fc.nat(255), (value, place, byte) => {
       for (const { bytes, inSlices, atOnce } of send(value)) {
         for (const damaged of [bytes.with(place % bytes.length, byte), bytes.subarray(0, place % bytes.length)]) {
@@ -73,7 +73,7 @@ describe('decoding in slices', function () {
         }
       }
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
   it('reports the size that a large value has without records, in any encoding', () => {

@@ -36,7 +36,7 @@ function assertSameBy(by: Codec, value: unknown): number {
 describe('encoding in slices', function () {
   this.timeout(600_000);
 
-  it('produces bytes that decode to the same value', () => {
+  it('produces bytes that decode to the same value', async () => {
     const anything = fc.anything({
       key: fc.string().filter((key) => key !== '__proto__'),
       stringUnit: 'grapheme',
@@ -45,7 +45,7 @@ describe('encoding in slices', function () {
       withSet: true,
       withTypedArray: true,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.tuple(anything, fc.date({ noInvalidDate: true }), fc.nat(200)), assertSame),
       fuzzRuns(150),
     );

@@ -21,7 +21,7 @@ describe('the writer of small values', () => {
     }
   });
 
-  it('writes any value as the codec does, or not at all', () => {
+  it('writes any value as the codec does, or not at all', async () => {
     const anything = fc.anything({ withBigInt: true, withDate: true, withMap: true, withNullPrototype: true });
     const leaf = fc.oneof(fc.integer(), fc.double(), fc.string({ maxLength: 300, size: 'max' }));
     const writer = new SmallValueWriter();
@@ -29,7 +29,7 @@ describe('the writer of small values', () => {
       const bytes = writer.write(value);
       if (bytes !== undefined) assert.deepEqual([...bytes], [...codec.encode(value)]);
     });
-    fc.assert(property, fuzzRuns(300));
+    await fc.assert(property, fuzzRuns(300));
   });
 
   it('falls back to the codec for values that are large, not data, or unreadable', () => {

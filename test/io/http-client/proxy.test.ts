@@ -162,7 +162,7 @@ describe('a request through a proxy', () => {
   it('bypasses the proxy for localhost, even if the global agent of Node.js has one', async () => {
     const { seen, url } = await start();
     const port = await listen(http.createServer((_, response) => response.end('direct')));
-    // Node.js 22.21 and 24.5 give that agent the proxy of the variables, also for the addresses that take none here.
+    // Node.js gives that agent the proxy of the variables, also for the addresses that take none here.
     const { globalAgent } = http;
     const createConnection = () => connect(Number(new URL(url).port), '127.0.0.1');
     http.globalAgent = Object.assign(new http.Agent(), { createConnection });

@@ -39,8 +39,8 @@ describe("Node's cipher", () => {
   const key = new Uint8Array(32).fill(7);
   const bytes = fc.uint8Array({ maxLength: 1400 });
 
-  it('decrypts its messages only with the same key and associated bytes', () => {
-    fc.assert(
+  it('decrypts its messages only with the same key and associated bytes', async () => {
+    await fc.assert(
       fc.property(bytes, bytes, (plain, associated) => {
         const sealed = cipher.seal(key, plain, associated);
         assert.equal(sealed.length, plain.length + cipher.overheadBytes);
@@ -54,8 +54,8 @@ describe("Node's cipher", () => {
     );
   });
 
-  it('refuses modified or truncated messages without throwing', () => {
-    fc.assert(
+  it('refuses modified or truncated messages without throwing', async () => {
+    await fc.assert(
       fc.property(bytes, fc.nat(), fc.integer({ min: 1, max: 255 }), (plain, place, flip) => {
         const sealed = cipher.seal(key, plain, Uint8Array.of(1));
         const at = place % sealed.length;
@@ -66,7 +66,7 @@ describe("Node's cipher", () => {
       }),
       { numRuns: 200 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, fc.uint8Array({ maxLength: 40 }), (junk, strangeKey) => {
         assert.equal(cipher.open(strangeKey, junk, junk), undefined);
       }),

@@ -82,7 +82,7 @@ describe('an optional package', () => {
 
   it('that fails to load reports the reason, and the version to install', async () => {
     install('@platformatic/kafka', '1.99.0', "throw new Error('needs a newer Node.js');");
-    await assert.rejects(load('kafka', 'it'), /needs a newer Node.js.*npm install @platformatic\/kafka@1/);
+    await assert.rejects(load('kafka', 'it'), /needs a newer Node.js.*npm install @platformatic\/kafka@2/);
   });
 
   it('may be installed in any version', () => {

@@ -21,14 +21,14 @@ describe('the URL of a database', () => {
     assert.deepEqual(readDatabaseUrl({ url, password: 123_456 }), expected);
   });
 
-  it('keeps any encoded password', () => {
+  it('keeps any encoded password', async () => {
     const property = fc.property(fc.string({ unit: 'grapheme' }), (password) => {
       assert.equal(
         readDatabaseUrl({ url: `postgres://ada:${encodeURIComponent(password)}@db/shop` }).password,
         password,
       );
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   it('enables TLS when its parameters request it', () => {

@@ -4,8 +4,6 @@ import { once } from 'node:events';
 import { chmodSync, cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { errorText } from '../../../src/base/errors.js';
-import { skipBecause } from '../../servers/needs.js';
 import { makeFolder, openRealFolder } from './real-folder.js';
 
 const fixture = 'test/fixtures/data-format-1';
@@ -32,12 +30,6 @@ describe('a data directory that cannot be used', () => {
   it('reports that it is read-only, and stays unchanged', async function readOnly() {
     if (process.platform === 'win32') this.skip();
     const isRoot = process.getuid?.() === 0;
-    try {
-      if (isRoot) process.seteuid?.(0);
-    } catch (error) {
-      // A build of Node.js 20 with a newer libuv lets no process change its user.
-      skipBecause(this, errorText(error));
-    }
     const { path, remove } = makeFolder();
     cpSync(fixture, path, { recursive: true });
     chmodSync(path, 0o555);

@@ -23,7 +23,7 @@ const ca = tlsFile('cluster-ca.pem');
 /** A certificate with its encrypted key. */
 function identityOf(name: string): { cert: string; key: string; passphrase: string } {
   const encoding = { type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase } as const;
-  const key = String(createPrivateKey(tlsFile(`${name}-key.pem`)).export(encoding));
+  const key = createPrivateKey(tlsFile(`${name}-key.pem`)).export(encoding);
   return { cert: tlsFile(`${name}.pem`), key, passphrase };
 }
 

@@ -3,12 +3,12 @@ import * as fc from 'fast-check';
 import { ByteQueue } from '../../../src/io/transport/byte-queue.js';
 
 describe('byte queue', () => {
-  it('returns the pushed bytes in order, in chunks of any length', () => {
+  it('returns the pushed bytes in order, in chunks of any length', async () => {
     const step = fc.oneof(
       fc.uint8Array({ maxLength: 20 }).map((bytes) => ({ push: bytes, take: 0 })),
       fc.nat(30).map((take) => ({ push: undefined, take })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const queue = new ByteQueue();
         const model: number[] = [];

@@ -19,7 +19,7 @@ describe('a port for clients', () => {
     const server = await connections.listen({ host: '127.0.0.1', port: 0 }, sendAway);
     try {
       for (let count = 0; count < 60; count += 1) await once(connect(server.local).resume(), 'close');
-      assert.ok(countServers() >= (canReusePort() ? 32 : 1));
+      assert.ok(countServers() >= (canReusePort ? 32 : 1));
       await assert.rejects(connections.listen(server.local, sendAway), { code: 'address-in-use' });
     } finally {
       await server.close();

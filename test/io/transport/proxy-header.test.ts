@@ -41,7 +41,7 @@ describe('the header of the PROXY protocol', () => {
     }
   });
 
-  it('yields the same client address in both versions, and consumes no byte that follows', () => {
+  it('yields the same client address in both versions, and consumes no byte that follows', async () => {
     const client = fc.oneof(...[4, 16].map((size) => fc.uint8Array({ minLength: size, maxLength: size })));
     const property = fc.property(client, fc.nat(65_535), fc.uint8Array(), (ip, port, more) => {
       const [hex, isOld] = [Buffer.from(ip).toString('hex'), ip.length === 4];
@@ -57,14 +57,14 @@ describe('the header of the PROXY protocol', () => {
       assert.equal(remotes[0], remotes[1]);
       assert.ok(remotes[0]?.endsWith(`${isOld ? host : ''}:${port}`));
     });
-    fc.assert(property, fuzzRuns(500));
+    await fc.assert(property, fuzzRuns(500));
   });
 
-  it('is never read out of bounds when one of its bytes is corrupt', () => {
+  it('is never read out of bounds when one of its bytes is corrupt', async () => {
     const property = fc.property(fc.constantFrom(...headers), fc.nat(), fc.nat(255), ([bytes], at, value) => {
       const header = readProxyHeader(Uint8Array.from(bytes).with(at % bytes.length, value));
       return typeof header === 'string' || header.length <= bytes.length;
     });
-    fc.assert(property, fuzzRuns(5000));
+    await fc.assert(property, fuzzRuns(5000));
   });
 });

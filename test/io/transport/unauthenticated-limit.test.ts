@@ -71,7 +71,7 @@ describe('the limit for unauthenticated connections', () => {
     assert.deepEqual([dropped, warned], [['10.0.0.1:2 late'], []]);
   });
 
-  it('is never exceeded, and always admits an address that has no connection yet @slow', () => {
+  it('is never exceeded, and always admits an address that has no connection yet @slow', async () => {
     const steps = fc.array(fc.tuple(fc.constantFrom('enter', 'enter', 'hear', 'leave'), fc.nat(4)), { size: 'large' });
     const property = fc.property(steps, (given) => {
       const { limit } = create({ connectionsMax: 3 });
@@ -89,6 +89,6 @@ describe('the limit for unauthenticated connections', () => {
         }
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 200 });
+    await fc.assert(property, { seed: 1, numRuns: 200 });
   });
 });

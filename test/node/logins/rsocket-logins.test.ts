@@ -253,10 +253,10 @@ describe('the reach of an RSocket client', () => {
 });
 
 describe('the credentials in composite metadata', () => {
-  it('are found after other entries, and never in a truncated entry', () => {
+  it('are found after other entries, and never in a truncated entry', async () => {
     const text = fc.string({ unit: 'grapheme', maxLength: 5 });
     const other = writeCompositeMetadata({ tag: 'a.b', dataType: undefined, headers: undefined });
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, fc.nat(), (user, password, cut) => {
         const bytes = Uint8Array.of(...other, ...simple(user, password));
         assert.deepEqual(findCredentials(bytes), { user, password });
@@ -267,9 +267,9 @@ describe('the credentials in composite metadata', () => {
     );
   });
 
-  it('cause no exception when they are corrupt', () => {
+  it('cause no exception when they are corrupt', async () => {
     const damaged = mutated(fc.constantFrom(simple('ann'), bearer('token')));
-    fc.assert(
+    await fc.assert(
       fc.property(damaged, (bytes) => assert.doesNotThrow(() => findCredentials(bytes))),
       fuzzRuns(1000),
     );

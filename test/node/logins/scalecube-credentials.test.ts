@@ -33,13 +33,13 @@ describe('the credentials of a ScaleCube client', () => {
     assert.equal(findScalecubeCredentials(serialized('77040000000078')), undefined);
   });
 
-  it('are missing if the map is truncated, and corrupt bytes never throw', () => {
+  it('are missing if the map is truncated, and corrupt bytes never throw', async () => {
     for (let end = 4; end < withPassword.length; end += 1) {
       assert.equal(findScalecubeCredentials(withPassword.subarray(0, end)), undefined);
     }
     const property = fc.property(mutated(fc.constant(withPassword)), (bytes) => {
       assert.doesNotThrow(() => findScalecubeCredentials(bytes));
     });
-    fc.assert(property, fuzzRuns());
+    await fc.assert(property, fuzzRuns());
   });
 });

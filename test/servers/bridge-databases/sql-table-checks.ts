@@ -45,7 +45,7 @@ export function checkTables(rig: EndRig, db: SqlServer): void {
       const columns = { a: 'value.n', at: 'value.at', device: 'value.device', z: '[value.n]' };
       await start({ table, columns, upsert: 'device', upsert_time: 'at' });
       const report = fc.tuple(fc.nat(39), fc.nat(5));
-      const reports = fc.sample(report, { seed: 34, numRuns: 240, unbiased: true });
+      const reports = await fc.sample(fc.noBias(report), { seed: 34, numRuns: 240 });
       const newest = new Map<string, { step: number; n: number }>();
       for (let first = 0; first < reports.length; first += 80) {
         const values = reports.slice(first, first + 80).map(([key, step], at) => {
@@ -232,7 +232,7 @@ export function checkTables(rig: EndRig, db: SqlServer): void {
     };
     await start({ table, columns, upsert: 'Key $2', create_table: types });
     const unit = fc.constantFrom(...'aA锅 ,?\'"`\\\n{};%'.split(''), '🔥', '$1', '--', '/*', 'NULL');
-    const drawn = fc.sample(fc.string({ unit, maxLength: 5 }), { seed: 34, numRuns: 300 });
+    const drawn = await fc.sample(fc.string({ unit, maxLength: 5 }), { seed: 34, numRuns: 300 });
     const values = [...new Set(['b1', 'B1', 'b1 ', 'NULL', ...drawn])].map((text, n) => ({ text, n }));
     await rig.send('/out/a', ...values);
     await rig.settled(values.length);

@@ -172,7 +172,7 @@ describe('commands for resources', function () {
       config('c', 1),
       '{ kind: k, name: n }',
     ];
-    const property = fc.asyncProperty(fc.array(fc.constantFrom(...pieces)), async (parts) => {
+    const property = fc.property(fc.array(fc.constantFrom(...pieces)), async (parts) => {
       const { drafts, faults } = await readSources([{ file: 'f', text: parts.join('') }], String);
       assert.ok(drafts.size + faults.length > 0 && faults.every(({ line, column }) => line > 0 && column > 0));
       for (const { resource } of drafts.values()) {

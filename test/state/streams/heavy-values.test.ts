@@ -38,7 +38,7 @@ async function fillStream(count: number, length: number) {
 describe('records whose decoded values take far more memory than their bytes', () => {
   afterEach(() => mock.restoreAll());
 
-  it('keep their sequences and timestamps when their batch is split', () => {
+  it('keep their sequences and timestamps when their batch is split', async () => {
     const property = fc.property(fc.array(fc.integer({ min: -9, max: 90 }), { minLength: 1 }), (sizes) => {
       const batch = toBatch(sizes);
       const parts = cutBatch(batch, 100);
@@ -53,7 +53,7 @@ describe('records whose decoded values take far more memory than their bytes', (
         assert.ok(records.length < 2 || records.reduce((sum, [, , size = 0]) => sum + size, 0) <= 100);
       }
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   it('are found after enough tombstones to overflow the stack', () => {

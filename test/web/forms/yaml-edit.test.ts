@@ -68,7 +68,7 @@ function otherLines(text: string, field: unknown): string[] {
 const commentsOf = (text: string): string[] => (text.match(/# c\d+/g) ?? []).toSorted();
 
 describe('edits of YAML', () => {
-  it('change the value, and keep every comment and the lines of other fields @slow', () => {
+  it('change the value, and keep every comment and the lines of other fields @slow', async () => {
     const texts = [
       '',
       'a: b',
@@ -109,7 +109,7 @@ describe('edits of YAML', () => {
         assert.deepEqual(otherLines(text, path[0]), otherLines(before, path[0]));
       }
     });
-    fc.assert(property, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
   });
 
   it('touch only the line of a value, also deep in a field', () => {

@@ -48,7 +48,7 @@ export async function openReadingsFile(handle: FileHandle, options: FileOptions)
     const { readParquet } = await import('../files/read-parquet.js');
     const slice = async (start: number, end = size): Promise<ArrayBuffer> =>
       (await readAt(start, Math.min(end, size) - start)).buffer;
-    const file = await readParquet({ file: { byteLength: size, slice }, compressors: findCompressors() }, options);
+    const file = await readParquet({ file: { byteLength: size, slice }, compressors }, options);
     return { ...file, progressAt: (line) => line / file.rowCount };
   }
   let readBytes = 0;
@@ -106,15 +106,11 @@ async function* gunzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8A
   }
 }
 
-/** Returns the Parquet decompressors that are available. Older versions of Node.js have no Zstandard. */
-function findCompressors(): ParquetSource['compressors'] {
-  const zstd: unknown = Reflect.get(zlib, 'zstdDecompressSync');
-  return {
-    GZIP: limitOutput(zlib.gunzipSync),
-    BROTLI: limitOutput(zlib.brotliDecompressSync),
-    ...(typeof zstd === 'function' && { ZSTD: limitOutput((bytes, options) => zstd(bytes, options)) }),
-  };
-}
+const compressors: ParquetSource['compressors'] = {
+  GZIP: limitOutput(zlib.gunzipSync),
+  BROTLI: limitOutput(zlib.brotliDecompressSync),
+  ZSTD: limitOutput(zlib.zstdDecompressSync),
+};
 
 /** Wraps a decompressor so that its output is limited to the length that the Parquet page declares. */
 function limitOutput(run: (bytes: Uint8Array, options: { maxOutputLength: number }) => Uint8Array) {

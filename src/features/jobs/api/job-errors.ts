@@ -18,7 +18,7 @@ const optionNames = new Set(['delay', 'delayMs', 'at', 'cause']);
 export class UnrecoverableError extends Error {
   override readonly name: string = 'UnrecoverableError';
   /** @internal */
-  readonly jobRetry: false = false;
+  readonly jobRetry = false as const;
 }
 
 /**

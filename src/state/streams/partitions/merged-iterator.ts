@@ -104,7 +104,10 @@ export class MergedIterator<Item> implements AsyncIterator<Item, undefined> {
   }
 
   #addToBuffer(buffered: BufferedItem<Item>): void {
-    if (this.#isClosed) return void buffered.release?.(false);
+    if (this.#isClosed) {
+      void buffered.release?.(false);
+      return;
+    }
     const { rankOf } = this.#rules;
     const at = rankOf === undefined ? -1 : this.#buffer.findIndex(({ item }) => rankOf(item) > rankOf(buffered.item));
     this.#buffer.splice(at === -1 ? this.#buffer.length : at, 0, buffered);

@@ -23,7 +23,7 @@ describe('bus/lane-feed', () => {
 
   it('never leaves an open lane without credit once everything is handled, and never exceeds the capacity', async () => {
     const steps = fc.array(fc.tuple(fc.nat(5), fc.nat(9)), { maxLength: 120 });
-    const property = fc.asyncProperty(fc.integer({ min: 1, max: 90 }), fc.integer({ min: 1, max: 5 }), steps, runSteps);
+    const property = fc.property(fc.integer({ min: 1, max: 90 }), fc.integer({ min: 1, max: 5 }), steps, runSteps);
     await fc.assert(property, { numRuns: 300 });
   });
 });

@@ -4,13 +4,13 @@ import type { ConfirmListener } from '../../../../src/cluster/bus/outlet.js';
 import { PendingConfirms, type PendingConfirm } from '../../../../src/cluster/bus/lanes/pending-confirms.js';
 
 describe('bus/pending-confirms', () => {
-  it('behaves like a map ordered by number, in whatever order entries end', () => {
+  it('behaves like a map ordered by number, in whatever order entries end', async () => {
     const step = fc.oneof(
       { weight: 4, arbitrary: fc.record({ kind: fc.constant('push' as const), by: fc.integer({ min: 1, max: 3 }) }) },
       { weight: 3, arbitrary: fc.record({ kind: fc.constant('end' as const), by: fc.nat(600) }) },
       { weight: 1, arbitrary: fc.record({ kind: fc.constant('all' as const), by: fc.constant(0) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 700, size: 'max' }), (steps) => {
         const pending = new PendingConfirms();
         const model = new Map<number, PendingConfirm>();

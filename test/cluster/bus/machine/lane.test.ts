@@ -27,9 +27,9 @@ import { SendWindow } from '../../../../src/cluster/bus/machine/send-window.js';
 import { TopicNumbers } from '../../../../src/cluster/bus/machine/topic-numbers.js';
 
 describe('protocol/bus windows', () => {
-  it('neither lose silently nor duplicate, for any sequence of failures', () => {
+  it('neither lose silently nor duplicate, for any sequence of failures', async () => {
     const step = fc.constantFrom('accept', 'accept', 'accept', 'send', 'send', 'ack', 'reconnect', 'lose');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const sender = new SendWindow<number>({ eventsMax: 8, bytesMax: 1000 });
         const receiver = new ReceiveWindow(1);
@@ -92,9 +92,9 @@ describe('protocol/bus windows', () => {
     assert.equal(sender.peek(), undefined);
   });
 
-  it('report no number twice as unknown, however often they resume before they end', () => {
+  it('report no number twice as unknown, however often they resume before they end', async () => {
     const step = fc.constantFrom('accept', 'accept', 'accept', 'send', 'send', 'ack', 'reconnect');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 100 }), fc.nat(20), (steps, received) => {
         const sender = new SendWindow<number>({ eventsMax: 4, bytesMax: 1000 });
         const told = new Set<number>();
@@ -150,7 +150,7 @@ describe('protocol/bus windows', () => {
 });
 
 describe('protocol/bus frames', () => {
-  it('round-trip events', () => {
+  it('round-trip events', async () => {
     const text = fc.string({ maxLength: 30 });
     const head = fc.record({
       topicId: fc.nat(100_000),
@@ -160,7 +160,7 @@ describe('protocol/bus frames', () => {
       confirm: fc.nat(2),
       value: fc.uint8Array({ maxLength: 50 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(head, ({ value, ...rest }) => {
         const writer = new ByteWriter();
         const headers = { trace: 'x' };
@@ -211,7 +211,7 @@ describe('protocol/bus frames', () => {
     }
   });
 
-  it('never throw on random bytes', () => {
+  it('never throw on random bytes', async () => {
     const out = {
       wireVersion: 1,
       record: (_: number, bytes: Uint8Array, start: number, end: number) => {
@@ -220,7 +220,7 @@ describe('protocol/bus frames', () => {
       },
       unknown: () => undefined,
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
         readFrame(bytes, 0, bytes.length, out);
         readPatternInterest(bytes);
@@ -233,14 +233,14 @@ describe('protocol/bus frames', () => {
 });
 
 describe('protocol/bus interest rows', () => {
-  it('round-trip through their encoding', () => {
+  it('round-trip through their encoding', async () => {
     const groups = groupStrategies.map((strategy, order) => ({ name: strategy, strategy, order, members: 2 }));
     assert.deepEqual(readPatternInterest(writePatternInterest({ plain: 1, groups })), { plain: 1, groups });
     const lane = { patterns: ['/a/*', '/b'], batchMax: 64 };
     assert.deepEqual(readLaneInterest(writeLaneInterest(lane)), lane);
     const member = { ...lane, group: 'g' };
     assert.deepEqual(readLaneInterest(writeLaneInterest(member)), member);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(fc.nat(0xffff_ffff)), (hashes) => {
         const sorted = hashes.toSorted((left, right) => left - right);
         assert.deepEqual(readHashes(writeHashes(hashes)), sorted);

@@ -8,7 +8,7 @@ import { fuzzRuns } from '../../../fuzz-runs.js';
 describe('protocol/bus/topic-scan', () => {
   const scan = new TopicScan();
 
-  it('refuses what the topic rules refuse, and reads the segments of everything else', () => {
+  it('refuses what the topic rules refuse, and reads the segments of everything else', async () => {
     const parts = [
       'a',
       'bc',
@@ -30,7 +30,7 @@ describe('protocol/bus/topic-scan', () => {
       'é',
       '日',
     ];
-    check(
+    await check(
       property(array(constantFrom(...parts), { maxLength: 12 }), (pieces) => {
         assertReads(pieces.join(''));
       }),

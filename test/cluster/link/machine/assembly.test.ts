@@ -8,8 +8,8 @@ import { fuzzRuns } from '../../../fuzz-runs.js';
 const nothing = new Uint8Array(0);
 
 describe('assembly', () => {
-  it('joins fragments of any length into a buffer that the receiver owns', () => {
-    fc.assert(
+  it('joins fragments of any length into a buffer that the receiver owns', async () => {
+    await fc.assert(
       fc.property(fc.nat(3000), fc.array(fc.nat(9000), { minLength: 1, maxLength: 20 }), (metadataBytes, lengths) => {
         const pool = new SlabPool(4096, 8);
         const assembly = new Assembly(pool, 0);

@@ -60,8 +60,8 @@ describe('flow window of long payloads', () => {
     assert.ok(near < 2 * windowBytes, `${near}`);
   });
 
-  it('is open when the peer has responded to every probe', () => {
-    fc.assert(
+  it('is open when the peer has responded to every probe', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.record({ bytes: fc.integer({ min: 1, max: 262_144 }), isShort: fc.boolean() }), {
           minLength: 30,

@@ -244,8 +244,8 @@ describe('rsocket engine', () => {
     assert.ok(carried > 50 * 200_000, 'the long ones go on meanwhile');
   });
 
-  it('carries any payload, however the connection chunks it @slow', () => {
-    check(
+  it('carries any payload, however the connection chunks it @slow', async () => {
+    await check(
       property(
         array(record({ metadata: nat(40_000), data: nat(90_000) }), { minLength: 1, maxLength: 6 }),
         array(integer({ min: 1, max: 70_000 }), { minLength: 1, maxLength: 8 }),

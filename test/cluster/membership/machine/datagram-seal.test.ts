@@ -48,9 +48,9 @@ describe('sealed datagrams', () => {
     assert.deepEqual(right.open(now, sealed), plain);
   });
 
-  it('rejects arbitrary bytes without throwing', () => {
+  it('rejects arbitrary bytes without throwing', async () => {
     const right = createSeal([oldKey, newKey]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         assert.equal(typeof right.open(now, bytes), 'string');
       }),
@@ -128,8 +128,8 @@ describe('sealed datagrams', () => {
 });
 
 describe('a replay window', () => {
-  it('accepts each number once, in any order, and none from before the window', () => {
-    fc.assert(
+  it('accepts each number once, in any order, and none from before the window', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 2000 }), { maxLength: 200 }), (numbers) => {
         const window = new ReplayWindow();
         const taken = new Set<number>();

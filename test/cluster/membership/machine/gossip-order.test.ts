@@ -5,14 +5,14 @@ import { GossipOrder } from '../../../../src/cluster/membership/machine/gossip-o
 import { Bench } from './bench.js';
 
 describe('the order of gossip targets', () => {
-  it('picks each member once before it picks any twice, for any fanout', () => {
+  it('picks each member once before it picks any twice, for any fanout', async () => {
     const shapes = fc.record({
       seed: fc.integer({ min: 1, max: 1e6 }),
       capacity: fc.integer({ min: 1, max: 70 }),
       count: fc.integer({ min: 1, max: 7 }),
       absent: fc.integer({ min: 2, max: 9 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(shapes, ({ seed, capacity, count, absent }) => {
         const isWanted = (slot: number): boolean => slot % absent !== 1;
         const wanted = Array.from({ length: capacity }, (_, slot) => slot).filter(isWanted).length;

@@ -39,14 +39,14 @@ describe('the ring', () => {
 });
 
 describe('the member table', () => {
-  it('has the same digest for the same members, however they were added', () => {
+  it('has the same digest for the same members, however they were added', async () => {
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];
     const step = fc.record({
       name: fc.constantFrom(...names),
       change: fc.constantFrom('put', 'suspect', 'failed', 'forget'),
       incarnation: fc.nat({ max: 3 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const table = new MemberTable(new MemberCatalogue());
         for (const { name, change, incarnation } of steps) {

@@ -19,16 +19,16 @@ const mutationsMax = Number(given ?? 100_000);
 const sealedMax = Number(given ?? 20_000);
 
 describe('the SWIM wire format', () => {
-  it('reads back what it wrote', () => {
-    fc.assert(
+  it('reads back what it wrote', async () => {
+    await fc.assert(
       fc.property(anyMessage, (message) => {
         assert.deepEqual(decode(partToBytes(message)), message);
       }),
     );
   });
 
-  it('decodes every truncated body as malformed or shorter, and never throws', () => {
-    fc.assert(
+  it('decodes every truncated body as malformed or shorter, and never throws', async () => {
+    await fc.assert(
       fc.property(anyMessage, fc.nat(), (message, cut) => {
         const { kind, body } = split(partToBytes(message));
         if (body.length === 0) return;
@@ -39,8 +39,8 @@ describe('the SWIM wire format', () => {
     );
   });
 
-  it('skips trailing bytes that a later build appended to the fields', () => {
-    fc.assert(
+  it('skips trailing bytes that a later build appended to the fields', async () => {
+    await fc.assert(
       fc.property(
         anyMessage.filter((message) => message.kind !== 'pad'),
         fc.uint8Array({ minLength: 1, maxLength: 20 }),
@@ -94,12 +94,14 @@ describe('the SWIM wire format', () => {
     assert.ok(bytes <= 90, `${bytes} bytes`);
   });
 
-  it(`handles ${mutationsMax} mutated datagrams without throwing @slow`, function () {
+  it(`handles ${mutationsMax} mutated datagrams without throwing @slow`, async function () {
     this.timeout(600_000);
     const seed = Number(process.env['FUZZ_SEED'] ?? process.env['SIM_SEED'] ?? 1);
     const random = new SeededRandom(seed);
     const bench = Bench.up(['a', 'b', 'c'], {}, seed);
-    const originals = fc.sample(anyMessage, { seed, numRuns: 200 }).map((message) => bench.packet('a', [message]));
+    const originals = (await fc.sample(anyMessage, { seed, numRuns: 200 })).map((message) =>
+      bench.packet('a', [message]),
+    );
     for (let count = 0; count < mutationsMax; count += 1) {
       const bytes = mutate(originals[random.below(originals.length)] ?? new Uint8Array(0), random);
       try {
@@ -112,7 +114,7 @@ describe('the SWIM wire format', () => {
     assert.ok(bench.machine.view.goneCount + bench.machine.view.liveCount <= 20_000);
   });
 
-  it(`with a key, ignores ${sealedMax} mutated datagrams and responds to none @slow`, function () {
+  it(`with a key, ignores ${sealedMax} mutated datagrams and responds to none @slow`, async function () {
     this.timeout(600_000);
     const seed = Number(process.env['FUZZ_SEED'] ?? process.env['SIM_SEED'] ?? 1);
     const random = new SeededRandom(seed);
@@ -127,7 +129,7 @@ describe('the SWIM wire format', () => {
     }
     assert.equal(bench.machine.view.liveCount, 4);
     // Never delivered as they are: whatever is taken is taken for its mutation.
-    const messages = fc.sample(anyMessage, { seed, numRuns: 200 });
+    const messages = await fc.sample(anyMessage, { seed, numRuns: 200 });
     const originals = messages.map((message) => peer.seal(bench.packet('a', [message])).slice());
     bench.clear();
     const before = stateOf(bench);

@@ -423,10 +423,10 @@ describe('the SWIM state machine', function machine() {
       return `${seen.join(', ')} ${bench.machine.view.tableHash}`;
     };
 
-    it('is independent of order and of duplicates @slow', () => {
-      fc.assert(
-        fc.property(fc.array(step, { maxLength: 12 }), fc.infiniteStream(fc.nat()), (steps, keys) => {
-          const keyed = steps.map((message) => ({ message, key: keys.next().value }));
+    it('is independent of order and of duplicates @slow', async () => {
+      await fc.assert(
+        fc.property(fc.array(step, { maxLength: 12 }), fc.iterator(fc.nat(), { minLength: 12 }), (steps, keys) => {
+          const keyed = steps.map((message) => ({ message, key: keys.next().value ?? 0 }));
           const shuffled = keyed.toSorted((left, right) => left.key - right.key).map(({ message }) => message);
           assert.equal(merge(shuffled), merge(steps));
           assert.equal(merge([...steps, ...shuffled]), merge(steps));
@@ -434,8 +434,8 @@ describe('the SWIM state machine', function machine() {
       );
     });
 
-    it('never lets an incarnation decrease', () => {
-      fc.assert(
+    it('never lets an incarnation decrease', async () => {
+      await fc.assert(
         fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
           const bench = Bench.up(others);
           const last = new Map<string, number>();

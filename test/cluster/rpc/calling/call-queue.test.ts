@@ -8,8 +8,8 @@ import { LiveList } from '../../../../src/base/collections/live-list.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
 
 describe('call queue', () => {
-  it('behaves like a Set, and is active while it is not empty', () => {
-    fc.assert(
+  it('behaves like a Set, and is active while it is not empty', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(7), { maxLength: 100 }), (steps) => {
         const { queue, active, wheel, call } = newQueue();
         const calls = Array.from({ length: 8 }, () => call(1000));

@@ -5,7 +5,7 @@ import { binaryHeaders, jsonHeaders } from '../../../../src/cluster/rpc/calling/
 describe('headers of ScaleCube', () => {
   const text = fc.string({ unit: 'grapheme' });
 
-  it('are read as they were written', () => {
+  it('are read as they were written', async () => {
     const property = fc.property(
       fc.dictionary(text, text),
       fc.constantFrom(binaryHeaders, jsonHeaders),
@@ -15,7 +15,7 @@ describe('headers of ScaleCube', () => {
         }
       },
     );
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   it('are rejected when truncated, whatever count they announce', () => {

@@ -115,9 +115,9 @@ describe('balancer', () => {
     }
   });
 
-  it('moves only the keys of the node that left', () => {
+  it('moves only the keys of the node that left', async () => {
     const balancer = new Balancer(new SeededRandom(3));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string(), (key) => {
         const before = balancer.choose('rendezvous', three, key);
         const without = three.filter(({ node }) => node !== 'b');

@@ -31,7 +31,7 @@ describe('route cache', () => {
     assert.equal(read(new RouteCache(wireVersion), metadata({ number: 1, remainingMs: 10 })), undefined);
   });
 
-  it('agrees with the uncached reader for any bytes in any order', () => {
+  it('agrees with the uncached reader for any bytes in any order', async () => {
     const short = fc.uint8Array({ maxLength: 9 });
     const call = fc.record({ number: fc.nat(5000), remainingMs: fc.nat(70_000), isNamed: fc.boolean() });
     const written = call.map(({ number, remainingMs, isNamed }) =>
@@ -40,7 +40,7 @@ describe('route cache', () => {
     const near = fc
       .tuple(written, fc.nat(8), fc.nat(255))
       .map(([bytes, at, value]) => bytes.map((byte, index) => (index === at ? value : byte)));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.oneof(written, near, short), { maxLength: 30 }), (messages) => {
         const book = new RouteCache(wireVersion);
         const known = new Map<number, Route>();

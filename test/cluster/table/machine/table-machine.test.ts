@@ -177,7 +177,7 @@ describe('table machine', () => {
     assert.equal(pair.writer.isAcknowledged('late', 1), true);
   });
 
-  it('converges under lost messages, reconnects and small logs', () => {
+  it('converges under lost messages, reconnects and small logs', async () => {
     const act = fc.oneof(
       { weight: 6, arbitrary: fc.record({ kind: fc.constant('set' as const), key: fc.nat(9), value: fc.nat(3) }) },
       { weight: 3, arbitrary: fc.record({ kind: fc.constant('remove' as const), key: fc.nat(9) }) },
@@ -187,7 +187,7 @@ describe('table machine', () => {
       { weight: 1, arbitrary: fc.record({ kind: fc.constant('cut' as const) }) },
       { weight: 1, arbitrary: fc.record({ kind: fc.constant('restartReader' as const) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(act, { maxLength: 60 }), fc.constantFrom(3, 50), (acts, logMax) => {
         const pair = new Pair({ ...tableLimits, logMax, chunkBytes: 24, pullDelayMs: 10 });
         pair.connect();
@@ -227,8 +227,8 @@ describe('table machine', () => {
     );
   });
 
-  it('survives any bytes on either channel', () => {
-    fc.assert(
+  it('survives any bytes on either channel', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.nat(5), (bytes, kind) => {
         const pair = new Pair();
         pair.connect();

@@ -29,7 +29,7 @@ describe('the batches from Kafka', () => {
   const codec = fc.constantFrom(...codecs);
 
   it('return their records from the requested offset, and leave a truncated batch to the next fetch', async () => {
-    const property = fc.asyncProperty(values, codec, fc.nat(), async (drawn, name, cut) => {
+    const property = fc.property(values, codec, fc.nat(), async (drawn, name, cut) => {
       const second = toBatch(drawn, name, BigInt(drawn.length));
       const from = cut % drawn.length;
       const bytes = Buffer.concat([toBatch(drawn, name), second.subarray(0, cut % second.length)]);
@@ -43,7 +43,7 @@ describe('the batches from Kafka', () => {
   });
 
   it('return records or a descriptive error for any content with a valid checksum', async () => {
-    const property = fc.asyncProperty(values, codec, fc.nat(), fc.nat(255), async (drawn, name, at, byte) => {
+    const property = fc.property(values, codec, fc.nat(), fc.nat(255), async (drawn, name, at, byte) => {
       const bytes = toBatch(drawn, name);
       bytes[21 + (at % (bytes.length - 21))] = byte;
       bytes.writeUInt32BE(kafka.crc32c(bytes.subarray(21)) >>> 0, 17);

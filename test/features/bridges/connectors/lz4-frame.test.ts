@@ -22,9 +22,9 @@ describe('an LZ4 frame', () => {
     for (let limit = 0; limit < text.length; limit += 1) assert.throws(() => readLz4Frame(frame, limit), /larger than/);
   });
 
-  it('decodes any literals and matches like a byte-by-byte copy', () => {
+  it('decodes any literals and matches like a byte-by-byte copy', async () => {
     const step = fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 300, size: 'max' }), fc.nat(), fc.nat(700));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step), (steps) => {
         const plain: number[] = [];
         const block = steps.flatMap(([literals, back, more]) => {
@@ -65,8 +65,8 @@ describe('an LZ4 frame', () => {
     );
   });
 
-  it('stays within the limit or is refused, however it is corrupted', () => {
-    fc.assert(
+  it('stays within the limit or is refused, however it is corrupted', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(frame.length - 1), fc.nat(255))), fc.nat(20), (changes, cut) => {
         const bytes = Uint8Array.from(frame);
         for (const [at, byte] of changes) bytes[at] = byte;

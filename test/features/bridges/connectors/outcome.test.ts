@@ -26,7 +26,7 @@ async function run(areBad: readonly boolean[], sendTimeoutMs: number) {
 
 describe('the outcome of a batch', () => {
   it('refuses exactly the bad messages, and stores the others once and in order', async () => {
-    const property = fc.asyncProperty(fc.array(fc.boolean(), { maxLength: 60, size: 'max' }), async (areBad) => {
+    const property = fc.property(fc.array(fc.boolean(), { maxLength: 60, size: 'max' }), async (areBad) => {
       const { stored, failures } = await run(areBad, 10_000);
       assert.deepEqual(
         stored,

@@ -7,7 +7,7 @@ import { recordsToBatch } from '../../../../src/features/bridges/connectors/kafk
 describe('the records for Kafka', () => {
   const text = fc.oneof(fc.string({ maxLength: 130, size: 'max' }), fc.string({ unit: 'grapheme' }));
 
-  it('have the same bytes as those of the client library', () => {
+  it('have the same bytes as those of the client library', async () => {
     const message = fc.record({
       id: text,
       sequence: fc.maxSafeNat(),
@@ -37,11 +37,11 @@ describe('the records for Kafka', () => {
         kafka.createRecordsBatch(theirs, { ...producer, partitionLeaderEpoch: -1 }).buffer,
       );
     });
-    fc.assert(property, { seed: 22 });
+    await fc.assert(property, { seed: 22 });
   });
 
-  it('get the partition that the client library gives them', () => {
-    fc.assert(
+  it('get the partition that the client library gives them', async () => {
+    await fc.assert(
       fc.property(text, (key) => murmur2(Buffer.from(key)) === (kafka.murmur2(key) & 0x7fff_ffff)),
       { seed: 22 },
     );

@@ -46,7 +46,7 @@ describe('an ACL file', () => {
     }
   });
 
-  it('matches as MQTT does, and grants every filter that matches a readable topic', () => {
+  it('matches as MQTT does, and grants every filter that matches a readable topic', async () => {
     const path = (...levels: string[]): fc.Arbitrary<string> =>
       fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((all) => all.join('/'));
     const filter = path('a', '$b', '+', '#').map((all) => all.replace(/#.*/, '#'));
@@ -55,6 +55,6 @@ describe('an ACL file', () => {
       assert.equal(mayRead(topic), matchesFilter(allowed, topic) && !matchesFilter(denied, topic));
       assert.ok(maySubscribe(wanted) || !mayRead(topic) || !matchesFilter(wanted, topic));
     });
-    fc.assert(property, { seed: 1, numRuns: 3000 });
+    await fc.assert(property, { seed: 1, numRuns: 3000 });
   });
 });

@@ -87,7 +87,7 @@ describe('the acl.conf file of EMQX', () => {
       `{ ${rule.word} , { user , ${JSON.stringify(rule.user)} } , ${rule.action} , [ "${rule.filter}" ] } .`.split(' '),
     );
 
-  it('decides like a linear scan of its rules, whatever its formatting', () => {
+  it('decides like a linear scan of its rules, whatever its formatting', async () => {
     const gap = fc.constantFrom('', ' ', '\r\n', '\t', ' % {allow, all}. "\n');
     const property = fc.property(rules, gap, user, path('a', '$b'), (all, space, name, topic) => {
       const { mayPublish, mayRead } = rightsOf(toTokens(all).join(space), { user: name });
@@ -96,10 +96,10 @@ describe('the acl.conf file of EMQX', () => {
         'allow';
       assert.deepEqual([mayPublish(topic), mayRead(topic)], [decide('subscribe'), decide('publish')]);
     });
-    fc.assert(property, { seed: 1, numRuns: 1000 });
+    await fc.assert(property, { seed: 1, numRuns: 1000 });
   });
 
-  it('is parsed or refused with a line number when corrupt, and never fails in another way', () => {
+  it('is parsed or refused with a line number when corrupt, and never fails in another way', async () => {
     const junk = fc.oneof(
       fc.string({ unit: anyCharacter, maxLength: 4 }),
       fc.constantFrom(...'{}[],."\'\\'.split(''), '<<', 'all', '{re,"("}'),
@@ -112,6 +112,6 @@ describe('the acl.conf file of EMQX', () => {
         assert.match(String(error), /line \d+: expected/);
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 1000 });
+    await fc.assert(property, { seed: 1, numRuns: 1000 });
   });
 });

@@ -59,7 +59,7 @@ describe('names that belong to users', () => {
     assert.equal(fixture.broker.counters.subscriptions, 0);
   });
 
-  it('match like a pattern with wildcards', () => {
+  it('match like a pattern with wildcards', async () => {
     const text = (...letters: string[]) => fc.string({ unit: fc.constantFrom(...letters), maxLength: 6 });
     const property = fc.property(text('a', 'b', '*'), text('a', 'b'), (pattern, name) => {
       assert.equal(
@@ -67,6 +67,6 @@ describe('names that belong to users', () => {
         new RegExp(`^${pattern.replaceAll('*', '.*')}$`).test(name),
       );
     });
-    fc.assert(property, { seed: 1, numRuns: 2000 });
+    await fc.assert(property, { seed: 1, numRuns: 2000 });
   });
 });

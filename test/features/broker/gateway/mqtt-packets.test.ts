@@ -58,11 +58,11 @@ describe('a PUBACK without a reason', () => {
 });
 
 describe('the beginning of a PUBLISH', () => {
-  it('has the topic, the quality of service and the packet id that were sent', () => {
+  it('has the topic, the quality of service and the packet id that were sent', async () => {
     const topics = fc
       .string({ unit: 'grapheme', minLength: 1, maxLength: 300 })
       .filter((topic) => !/[+#\0]/.test(topic));
-    fc.assert(
+    await fc.assert(
       fc.property(topics, fc.constantFrom(0, 1, 2), fc.integer({ min: 1, max: 65_535 }), (topic, qos, messageId) => {
         const payload = 'x'.repeat(5000);
         const shared = { cmd: 'publish', topic, payload, dup: false, retain: false } as const;
@@ -74,8 +74,8 @@ describe('the beginning of a PUBLISH', () => {
     );
   });
 
-  it('is read from arbitrary bytes without throwing', () => {
-    fc.assert(
+  it('is read from arbitrary bytes without throwing', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         const start = readPublishStart(bytes, true);
         assert.ok(start === undefined || (start.qos === 0) === (start.packetId === 0));

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { cover } from '../../../../src/features/broker/machine/slot/covering-filters.js';
 
 describe('the filters of a route', () => {
-  it('stay unchanged if and only if one of them covers the new filter', () => {
+  it('stay unchanged if and only if one of them covers the new filter', async () => {
     const levels = fc.array(fc.constantFrom('', 'a', 'ab', '+'), { maxLength: 3 });
     const filters = fc.tuple(levels, fc.constantFrom('#', '+', 'a', '')).map(([first, last]) => [...first, last]);
     const property = fc.property(filters, filters, (wide, narrow) => {
@@ -12,6 +12,6 @@ describe('the filters of a route', () => {
       const known = [wide.join('/')];
       assert.equal(cover(known, narrow.join('/')) === known, fits && (fixed !== wide || narrow.length === wide.length));
     });
-    fc.assert(property, { seed: 1, numRuns: 2000 });
+    await fc.assert(property, { seed: 1, numRuns: 2000 });
   });
 });

@@ -23,7 +23,7 @@ function toRoute(slot: number, filters: readonly string[]): SlotRoute {
 const deviceFilters = (count: number): string[] => Array.from({ length: count }, (_, id) => `cmd/${id}/#`);
 
 describe('the hashes in the routes of slots', () => {
-  it('select exactly the slots with a matching filter, while routes grow, shrink and lose their hashes', () => {
+  it('select exactly the slots with a matching filter, while routes grow, shrink and lose their hashes', async () => {
     const levels = fc.array(fc.constantFrom('', 'a', 'x', '+'), { maxLength: 2 });
     const filters = fc.tuple(levels, fc.constantFrom('#', '+', 'a')).map(([first, last]) => [...first, last].join('/'));
     const topics = fc.array(fc.constantFrom('', 'a', 'x'), { minLength: 1, maxLength: 4 }).map((all) => all.join('/'));
@@ -48,7 +48,7 @@ describe('the hashes in the routes of slots', () => {
         );
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 300 });
+    await fc.assert(property, { seed: 1, numRuns: 300 });
   });
 
   it('give way to the covering filters if a slot has too many filters or shapes', () => {

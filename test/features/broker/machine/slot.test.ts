@@ -195,8 +195,8 @@ describe('a slot of the MQTT broker', () => {
     assert.deepEqual([mergeRecords('rt', [early, { ...late, isPartial: true }], count), dropped], [late.value, 1]);
   });
 
-  it('finds exactly the retained messages that match a filter', () => {
-    fc.assert(
+  it('finds exactly the retained messages that match a filter', async () => {
+    await fc.assert(
       fc.property(fc.uniqueArray(topics, { minLength: 20, maxLength: 40 }), filters, (all, filter) => {
         const slot = createSlot();
         for (const topic of all) slot.retained.set(messageOf(topic, 'x'), false);
@@ -208,10 +208,10 @@ describe('a slot of the MQTT broker', () => {
     );
   });
 
-  it('has a short route that covers all its filters @slow', () => {
+  it('has a short route that covers all its filters @slow', async () => {
     const cars = Array.from({ length: 1000 }, (_, id) => `car/${id}/command`);
     assert.deepEqual(cars.reduce<readonly string[]>(cover, []), ['car/+/command']);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(filters, { minLength: 30, maxLength: 60 }), (all) => {
         const route = all.reduce<readonly string[]>(cover, []);
         assert.ok(route.length <= coveringFiltersMax);
@@ -223,11 +223,11 @@ describe('a slot of the MQTT broker', () => {
     );
   });
 
-  it('round-trips a request, refuses a truncated one, and survives a corrupt one @slow', () => {
+  it('round-trips a request, refuses a truncated one, and survives a corrupt one @slow', async () => {
     const request = toRequest('source', sampleCommands);
     const bytes = encode(requestLayout, request);
     assert.deepEqual(decode(requestLayout, bytes), request);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, byte) => {
         assert.equal(decode(requestLayout, bytes.subarray(0, at)), undefined);
         const damaged = decode(requestLayout, bytes.with(at, byte));

@@ -13,8 +13,8 @@ import { anyCharacter } from '../../../any-character.js';
 const name = fc.string({ minLength: 1, maxLength: 64, unit: anyCharacter });
 
 describe('device topics', () => {
-  it('route each command to its device and to no other, whatever the names are', () => {
-    fc.assert(
+  it('route each command to its device and to no other, whatever the names are', async () => {
+    await fc.assert(
       fc.property(name, name, name, (product, id, command) => {
         const [pattern] = parsePattern(commandPattern);
         assert.ok(pattern !== undefined);
@@ -24,8 +24,8 @@ describe('device topics', () => {
     );
   });
 
-  it('contain the names from which they were made', () => {
-    fc.assert(
+  it('contain the names from which they were made', async () => {
+    await fc.assert(
       fc.property(name, name, (product, id) => {
         const [pattern] = parsePattern(onlinePattern);
         assert.ok(pattern !== undefined);

@@ -54,7 +54,7 @@ async function read(text: string, product?: string): Promise<unknown[]> {
 describe('an export of devices', () => {
   it('round-trips its entries as CSV and as JSON lines, and has no cell that is a formula', async () => {
     await fc.assert(
-      fc.asyncProperty(directories, async (devices) => {
+      fc.property(directories, async (devices) => {
         const csv = toCsv(devices);
         assert.deepEqual(await read(csv), devices);
         // All but the first have changed since the columns were chosen.

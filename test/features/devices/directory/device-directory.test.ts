@@ -276,9 +276,9 @@ describe('the device directory', () => {
     }
   });
 
-  it('gives each device a unique name', () => {
+  it('gives each device a unique name', async () => {
     const part = fc.string({ minLength: 1, unit: fc.constantFrom('/', '%', '2F', '25', '\0', '\u0085', 'a', '温') });
-    fc.assert(
+    await fc.assert(
       fc.property(part, part, (product, id) =>
         assert.deepEqual(nameToRef(refToName({ product, id })), { product, id }),
       ),

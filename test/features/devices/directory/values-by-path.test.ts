@@ -13,9 +13,9 @@ const join = (parts: readonly Activity[]): Activity =>
   parts.reduce((one, other) => mergeActivity(one, other), noActivity);
 
 describe('values by path', () => {
-  it('are the same wherever the reports are split into parts, and if a part arrives twice', () => {
+  it('are the same wherever the reports are split into parts, and if a part arrives twice', async () => {
     const fields = fc.dictionary(fc.constantFrom('a', 'b', 'c'), fc.nat(9), { noNullPrototype: true });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fields, fc.boolean()), { minLength: 1 }), fc.nat(), (reports, place) => {
         const parts = reports.map(([inner, isPartial], at): Activity => {
           const value: LastValue = isPartial ? ['p', at, { inner }, true] : ['p', at, { inner }];

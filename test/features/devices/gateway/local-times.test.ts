@@ -14,7 +14,7 @@ function assertKept(minutes: readonly number[], arrivalOf: (minute: number) => n
 }
 
 describe('local times in the night when the clocks go back', () => {
-  it('are resolved correctly at any interval up to an hour: live, in batches, and as a backlog in either order', () => {
+  it('are resolved correctly at any interval up to an hour: live, in batches, and as a backlog in either order', async () => {
     const check = fc.property(fc.integer({ min: 1, max: 60 }), fc.nat(59), (step, phase) => {
       const minutes = Array.from({ length: Math.ceil(420 / step) }, (_, index) => phase - 200 + index * step);
       assertKept(minutes, (minute) => minute);
@@ -22,7 +22,7 @@ describe('local times in the night when the clocks go back', () => {
       assertKept(minutes, () => 1000);
       assertKept(minutes.toReversed(), () => 1000);
     });
-    fc.assert(check);
+    await fc.assert(check);
   });
 
   it('need no earlier reading if they are live', () => {

@@ -27,12 +27,12 @@ function findQuestion(decoded: Decoded): DirectoryQuestion | undefined {
   return decoded.needs;
 }
 
-function check(
+async function check(
   protocol: JsonProtocol | ThingsBoardProtocol,
   topics: fc.Arbitrary<string>,
   payloads: fc.Arbitrary<Uint8Array>,
   checkQuestion: (question: DirectoryQuestion) => void,
-): void {
+): Promise<void> {
   let questions = 0;
   const property = fc.property(topics, payloads, (topic, payload) => {
     const question = findQuestion(protocol.decode({ topic, payload, qos: 0, headers: {}, response: {} }, client));
@@ -40,33 +40,33 @@ function check(
     questions += 1;
     checkQuestion(question);
   });
-  fc.assert(property, { seed: 84, numRuns: 1000 });
+  await fc.assert(property, { seed: 84, numRuns: 1000 });
   assert.ok(questions > 50, `only ${questions} were questions`);
 }
 
 const isOwn = ({ device }: DirectoryQuestion): void => assert.deepEqual(device, { product: 'p', id: 'd' });
 
 describe('the parsers of device requests, for any payload', () => {
-  it('create requests only for the device of the topic in the JSON protocol', () => {
+  it('create requests only for the device of the topic in the JSON protocol', async () => {
     const topics = fc
       .constantFrom('wanted', 'file', 'firmware', 'provision', 'file/1', '')
       .map((name) => `p/d/ask/${name}`);
     const fields = { id: texts, ticket: texts, offset: counts, length: counts, token: fc.boolean(), device: texts };
-    check(new JsonProtocol(), topics, payloadsOf(fields), isOwn);
+    await check(new JsonProtocol(), topics, payloadsOf(fields), isOwn);
   });
 
-  it("create requests only for chunks of the device's own firmware in the ThingsBoard protocol", () => {
+  it("create requests only for chunks of the device's own firmware in the ThingsBoard protocol", async () => {
     const protocol = new ThingsBoardProtocol({ wallMs: () => 0 });
     const chunks = fc.tuple(fc.nat(2), counts).map(([id, chunk]) => `v2/fw/request/${id}/chunk/${chunk}`);
     const sizes = counts.map((size) => textToBytes(String(size)));
-    check(protocol, chunks, fc.oneof(sizes, fc.uint8Array()), isOwn);
+    await check(protocol, chunks, fc.oneof(sizes, fc.uint8Array()), isOwn);
     const fields = { title: texts, version: texts, offset: counts, length: counts };
-    check(protocol, fc.constant('v2/fw/request/download'), payloadsOf(fields), isOwn);
+    await check(protocol, fc.constant('v2/fw/request/download'), payloadsOf(fields), isOwn);
   });
 
-  it('accept only strings as key, secret and name for provisioning', () => {
+  it('accept only strings as key, secret and name for provisioning', async () => {
     const fields = { provisionDeviceKey: texts, provisionDeviceSecret: texts, deviceName: texts };
-    check(
+    await check(
       new ThingsBoardProtocol({ wallMs: () => 0 }),
       fc.constant('/provision/request'),
       payloadsOf(fields),

@@ -122,9 +122,9 @@ describe('a product', () => {
     equal(open({ onlineForMs: 5 }).checkCommand('any', 1).isRefused, false);
   });
 
-  it('gives the same result when a value is checked twice', () => {
+  it('gives the same result when a value is checked twice', async () => {
     const product = open(boiler);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.dictionary(fc.constantFrom(...Object.keys(boiler.properties), '__proto__'), fc.jsonValue()),
         (given) => {

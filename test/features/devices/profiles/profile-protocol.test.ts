@@ -167,7 +167,7 @@ describe('a profile', () => {
       'dev',
       'avty',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.constantFrom(...topics),
         fc.oneof(fc.string(), fc.json(), fc.dictionary(keys, fc.jsonValue())),

@@ -91,14 +91,14 @@ describe('Sparkplug B', () => {
     match(command('g/n/d', 'Other', 1).join(), /has no metric/);
   });
 
-  it('reads arrays, and every 64-bit integer that it writes', () => {
+  it('reads arrays, and every 64-bit integer that it writes', async () => {
     const read = (bytes: number[] | undefined, type: number) =>
       readMetricValue(new WireMessage(Uint8Array.from(bytes ?? [])), { type });
     deepEqual(read(writeField(16, [0xff, 0xff, 2, 0]), 23), [-1, 2]);
     deepEqual(read(writeField(16, [3, 0, 0, 0, 0xa0]), 32), [true, false, true]);
     throws(() => read(writeField(16, [0, 0, 1, 0, ...new Uint8Array(8192)]), 32), /more than 50000/);
     deepEqual(read(writeField(16, [97, 0, 98, 0]), 33), ['a', 'b']);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n),
         (value) => String(read(writeMetricValue(value, 4), 4)) === String(value),
@@ -178,7 +178,7 @@ describe('Sparkplug B', () => {
   it('decodes a truncated or mutated payload into messages or an error @slow', async () => {
     const { hear } = await born();
     const place = fc.nat(tahu.dbirth.length / 2);
-    fc.assert(
+    await fc.assert(
       fc.property(place, fc.nat(255), fc.option(place, { nil: undefined }), (at, byte, end) => {
         const bytes = Buffer.from(tahu.dbirth, 'hex');
         bytes[at] = byte;

@@ -104,6 +104,6 @@ describe('the ThingsBoard protocol', () => {
         deepEqual(findLooseJson(Buffer.from(`{all:${text}}`)), findLooseJson(Buffer.from(`{"all":${text}}`)));
       },
     );
-    fc.assert(property, fuzzRuns());
+    await fc.assert(property, fuzzRuns());
   });
 });

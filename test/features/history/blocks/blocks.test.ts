@@ -64,7 +64,7 @@ function listOf(valueAt: (at: number) => HistoryValue): HistoryValue[] {
 }
 
 describe('history: lists of values', () => {
-  it('round-trip every value exactly', () => {
+  it('round-trip every value exactly', async () => {
     const check = (values: HistoryValue[]): void => {
       const writer = new ByteWriter();
       writeValues(writer, values);
@@ -72,7 +72,7 @@ describe('history: lists of values', () => {
       assert.deepEqual(readValues(reader, values.length), values);
       assert.deepEqual([reader.ok, reader.remaining], [true, 0]);
     };
-    fc.assert(fc.property(anyValues, check), fuzzRuns(200));
+    await fc.assert(fc.property(anyValues, check), fuzzRuns(200));
     for (let bits = 0; bits <= 53; bits += 1) {
       for (const low of [0, -(2 ** bits)]) {
         check(Array.from({ length: 19 }, (_, at) => (at % 2 === 0 ? 2 ** bits - 1 : low)));
@@ -114,8 +114,8 @@ describe('history: columns', () => {
     assert.deepEqual(selectColumns(columns, ['motor']), columns.slice(0, 2));
   });
 
-  it('convert to points that have the same readings', () => {
-    fc.assert(
+  it('convert to points that have the same readings', async () => {
+    await fc.assert(
       fc.property(anyColumns, (columns) => {
         const points = columnsToPoints('a/b', columns);
         assert.ok(points.every(({ timeMs }, at) => timeMs > (points[at - 1]?.timeMs ?? -Infinity)));
@@ -129,8 +129,8 @@ describe('history: columns', () => {
 });
 
 describe('history: blocks', () => {
-  it('return all columns, or the selected ones', () => {
-    fc.assert(
+  it('return all columns, or the selected ones', async () => {
+    await fc.assert(
       fc.property(anyColumns, (columns) => {
         const paths = columns.slice(-1).map(({ property }) => property);
         assert.deepEqual(decodeReadings(encodeReadings(columns)), columns);
@@ -145,8 +145,8 @@ describe('history: blocks', () => {
     );
   });
 
-  it('return entries in order', () => {
-    fc.assert(
+  it('return entries in order', async () => {
+    await fc.assert(
       fc.property(anyEntries, (entries) => assert.deepEqual(decodeEntries(encodeEntries(entries)), entries)),
       fuzzRuns(30),
     );
@@ -191,13 +191,13 @@ describe('history: blocks', () => {
     assert.ok(bytes <= 3, `${bytes} bytes`);
   });
 
-  it('return the same hourly summaries in the short form, even with only some aggregates', () => {
+  it('return the same hourly summaries in the short form, even with only some aggregates', async () => {
     const timesMs = [0, 1, 2, 3_600_000, 7_200_000, 7_200_001, 10_800_000, 10_800_001];
     const values = fc.array(fc.constantFrom<HistoryValue>(0.1, 0.2, 7, 2n ** 60n, true, 'off'), {
       minLength: 8,
       maxLength: 8,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(values, (some) => {
         const block = encodeHours([column('a', timesMs, some)]);
         const short = shortenHours(block);
@@ -226,12 +226,12 @@ describe('history: blocks', () => {
     assert.equal(shortenHours(encodeHours(createSensorDay(new SeededRandom(1))))[0], 1);
   });
 
-  it('recover every reading from summaries with at most two readings per hour', () => {
+  it('recover every reading from summaries with at most two readings per hour', async () => {
     const values = fc.array(fc.constantFrom<HistoryValue>(0.1, -0, Math.PI, 2n ** 60n, true, 'off'), {
       minLength: 5,
       maxLength: 5,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(values, (some) => {
         const columns = [column('a', [0, 3_599_999, 3_600_000, 9_000_000, 9_000_001], some), column('b', [7], [1])];
         const block = must(encodeCompleteHours(columns), 'a complete block');
@@ -256,8 +256,8 @@ describe('history: blocks', () => {
     ['entries', anyEntries.map(encodeEntries), decodeEntries],
   ];
   for (const [name, blocks, decode] of decoders) {
-    it(`reject ${name} that are truncated or have a corrupt byte`, () => {
-      fc.assert(
+    it(`reject ${name} that are truncated or have a corrupt byte`, async () => {
+      await fc.assert(
         fc.property(blocks, fc.nat(), fc.integer({ min: 1, max: 255 }), (block, place, bits) => {
           const at = place % block.length;
           assert.throws(() => decode(block.with(at, (block[at] ?? 0) ^ bits)), { code: 'damaged' });
@@ -267,8 +267,8 @@ describe('history: blocks', () => {
       );
     });
 
-    it(`read or reject malformed ${name} that have a valid checksum`, () => {
-      fc.assert(
+    it(`read or reject malformed ${name} that have a valid checksum`, async () => {
+      await fc.assert(
         fc.property(mutated(blocks), (block) => {
           try {
             return Array.isArray(decode(seal(block)));

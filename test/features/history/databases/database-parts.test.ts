@@ -16,7 +16,7 @@ import { fuzzRuns } from '../../../fuzz-runs.js';
 import { collect } from '../store-contract.js';
 
 describe('the building blocks of a database-backed history', () => {
-  it('assign each time of a range to its period, whatever the period lengths are', () => {
+  it('assign each time of a range to its period, whatever the period lengths are', async () => {
     const lengths = fc.array(fc.integer({ min: 2, max: 3 }), { maxLength: 9 });
     const property = fc.property(lengths, fc.nat(12), fc.nat(30), (steps, fromMs, toMs) => {
       const startsMs = steps.reduce((all, step) => all.concat((all.at(-1) ?? 0) + step), [0]);
@@ -29,11 +29,11 @@ describe('the building blocks of a database-backed history', () => {
         assert.deepEqual(periods, isIn ? [startsMs.findLastIndex((startMs) => startMs <= timeMs)] : []);
       }
     });
-    fc.assert(property, fuzzRuns());
+    await fc.assert(property, fuzzRuns());
   });
 
   it('read each row once, and never split rows with the same timestamp across batches', async () => {
-    const property = fc.asyncProperty(fc.array(fc.nat(12), { size: 'medium' }), async (times) => {
+    const property = fc.property(fc.array(fc.nat(12), { size: 'medium' }), async (times) => {
       const rows = times.toSorted((one, other) => one - other).map((timeMs, id) => ({ timeMs, id }));
       const batches = readByTime(
         { fromMs: 0, toMs: 13 },
@@ -46,9 +46,9 @@ describe('the building blocks of a database-backed history', () => {
     await fc.assert(property, fuzzRuns());
   });
 
-  it('round-trip every string through its stored form', () => {
+  it('round-trip every string through its stored form', async () => {
     const text = fc.string({ unit: fc.constantFrom('\0', '␛', '0', '241b', '\\', '😀') });
-    fc.assert(
+    await fc.assert(
       fc.property(text, (given) => readText(escapeText(given)) === given && !escapeText(given).includes('\0')),
       fuzzRuns(),
     );

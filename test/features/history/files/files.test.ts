@@ -87,7 +87,7 @@ const point = (properties: object): object => ({ device: 'p/a', timeMs, properti
 describe('CSV files of readings', () => {
   it('round-trip every reading, wherever the chunk boundaries are', () =>
     fc.assert(
-      fc.asyncProperty(points, fc.integer({ min: 4, max: 200 }), async (given, size) => {
+      fc.property(points, fc.integer({ min: 4, max: 200 }), async (given, size) => {
         assert.deepEqual(await fromCsv(csvHeader + pointsToCsv(given), {}, size), given);
       }),
       fuzzRuns(),
@@ -234,7 +234,7 @@ describe('CSV files of readings', () => {
 
   it('yield rows or a validation error for any corruption', () =>
     fc.assert(
-      fc.asyncProperty(mutated(points.map((given) => Buffer.from(csvHeader + pointsToCsv(given)))), (bytes) =>
+      fc.property(mutated(points.map((given) => Buffer.from(csvHeader + pointsToCsv(given)))), (bytes) =>
         fromCsv(bytes).then(
           (rows) => assert.ok(rows.length <= bytes.length),
           (error: { code?: string }) => assert.equal(error.code, 'invalid-value'),
@@ -247,7 +247,7 @@ describe('CSV files of readings', () => {
 describe('Parquet files of readings', () => {
   it('round-trip every reading', () =>
     fc.assert(
-      fc.asyncProperty(points, async (given) => assert.deepEqual(await fromParquet(await toParquet(given)), given)),
+      fc.property(points, async (given) => assert.deepEqual(await fromParquet(await toParquet(given)), given)),
       fuzzRuns(50),
     ));
 
@@ -278,7 +278,7 @@ describe('a table with a column for each property', () => {
   it('round-trips every point, unless a column name contains a line break', () => {
     const fits = ({ properties }: HistoryPoint): boolean => !/[\r\n]/.test(Object.keys(properties).join());
     const plain = points.map((all) => all.filter(fits));
-    return fc.assert(fc.asyncProperty(plain, passThrough), fuzzRuns(100));
+    return fc.assert(fc.property(plain, passThrough), fuzzRuns(100));
   });
 
   it('round-trips properties named like its own columns, and strings that look like missing values', () =>
@@ -559,17 +559,13 @@ describe('an export of another system', () => {
 
   it('infers the order of day and month even from its last row', () =>
     fc.assert(
-      fc.asyncProperty(
-        fc.array(fc.nat(700)),
-        fc.constantFrom('$3/$2/$1', '$2/$3/$1', '$2-$3-$1'),
-        async (days, form) => {
-          const timesMs = [...days, 0].map((day) => timeMs + day * 86_400_000);
-          assert.deepEqual(
-            await timesOf(timesMs.map((ms) => timeToText(ms).replace(/(\d+)-(\d+)-(\d+)/, form))),
-            timesMs,
-          );
-        },
-      ),
+      fc.property(fc.array(fc.nat(700)), fc.constantFrom('$3/$2/$1', '$2/$3/$1', '$2-$3-$1'), async (days, form) => {
+        const timesMs = [...days, 0].map((day) => timeMs + day * 86_400_000);
+        assert.deepEqual(
+          await timesOf(timesMs.map((ms) => timeToText(ms).replace(/(\d+)-(\d+)-(\d+)/, form))),
+          timesMs,
+        );
+      }),
       fuzzRuns(20),
     ));
 
@@ -587,7 +583,7 @@ describe('an export of another system', () => {
 
   it('yields the same number for each spelling of its unit', () =>
     fc.assert(
-      fc.asyncProperty(fc.integer(), async (p) => {
+      fc.property(fc.integer(), async (p) => {
         const cells = [`${p}`, `${p}e0`, `${p}W`, `${p / 1000} kW`, `${p * 1000} mW`];
         const text = `time,p\n${cells.map((cell) => `${timeMs},${cell}\n`).join('')}`;
         assert.deepEqual(
@@ -600,7 +596,7 @@ describe('an export of another system', () => {
 
   it('infers the decimal separator even from its last row', () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.integer({ min: -1e7, max: 1e7 })),
         fc.constantFrom('en', 'de', 'fr', 'de-CH'),
         async (eighths, locale) => {

@@ -185,7 +185,7 @@ describe('an import into a product', () => {
     };
     let count = 0;
     await fc.assert(
-      fc.asyncProperty(reports, async (generated) => {
+      fc.property(reports, async (generated) => {
         const startMs = Math.floor(parts.clock.wallMs()) - 3_600_000;
         const rows = generated.map((values, at) => ({ timeMs: startMs + 1000 * at, values }));
         const live = `air/live${(count += 1)}`;

@@ -122,7 +122,7 @@ describe('HistoryIntake', () => {
     assert.deepEqual([large.entries[0]?.value, large.dropped], [{ by: 'anna', omitted: true }, 1]);
   });
 
-  it('names a device as the directory does, and yields only what stores can hold', () => {
+  it('names a device as the directory does, and yields only what stores can hold', async () => {
     const name = fc.oneof(
       fc.string({ unit: anyCharacter, minLength: 1 }),
       fc.constantFrom('device', 'history', 'a/%2F'),
@@ -141,6 +141,6 @@ describe('HistoryIntake', () => {
         assert.ok(isStorablePath(path) && Object.is(findStorable(value), value));
       }
     });
-    fc.assert(property, fuzzRuns());
+    await fc.assert(property, fuzzRuns());
   });
 });

@@ -50,7 +50,7 @@ describe('events without a timestamp in the same millisecond', () => {
     assert.match(intake.drops.join(), /^it replaces an earlier one/);
   });
 
-  it('get the same timestamps from a reader that takes over at any position', () => {
+  it('get the same timestamps from a reader that takes over at any position', async () => {
     const record = fc.record({ series: fc.subarray(['x', 'y', 'z']), pauseMs: fc.constantFrom(0, 0, 0, 1, 5) });
     const property = fc.property(fc.array(record, { maxLength: 40 }), (records) => {
       const steady = new TimestampAssigner();
@@ -61,7 +61,7 @@ describe('events without a timestamp in the same millisecond', () => {
         assert.deepEqual(restarted.assign(series, nowMs), steady.assign(series, nowMs));
       }
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   it('are all stored in an embedded history, even if its leader is killed after a flush between them', async () => {

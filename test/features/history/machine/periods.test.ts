@@ -72,14 +72,14 @@ describe('history: periods', () => {
     assert.deepEqual(starts('week', 'UTC', '1969-12-28T12:00', '1970-01-05T00:00'), ['12-22T00:00', '12-29T00:00']);
   });
 
-  it('begin exactly where the local date changes', () => {
+  it('begin exactly where the local date changes', async () => {
     const zones = ['America/Santiago', 'Asia/Beirut', 'Africa/Cairo', 'Asia/Tehran', 'Pacific/Chatham'];
     const plans = fc.record({
       zone: fc.constantFrom(...zones),
       year: fc.integer({ min: 2008, max: 2030 }),
       month: fc.constantFrom(2, 3, 8, 9),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(plans, ({ zone, year, month }) => {
         const format = new Intl.DateTimeFormat('en-CA', { timeZone: zone });
         const startsMs = listPeriods({

@@ -108,8 +108,8 @@ function filled(fill: HistoryFill, aggregate: HistoryAggregate, values: readonly
 }
 
 describe('history: query results', () => {
-  it('match the aggregates of a naive calculation, with late readings, duplicates and type changes', () => {
-    fc.assert(
+  it('match the aggregates of a naive calculation, with late readings, duplicates and type changes', async () => {
+    await fc.assert(
       fc.property(
         anyCase,
         fc.array(fc.boolean(), { maxLength: 3 }),

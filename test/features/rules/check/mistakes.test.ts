@@ -70,7 +70,7 @@ describe('errors in rules', () => {
     }
   });
 
-  it('never crash the parser @slow', () => {
+  it('never crash the parser @slow', async () => {
     const whole = linesOf(['name', 'from', 'where', 'command', 'http', 'notify', 'steps', 'retry', 'onFailure']);
     const piece = fc.constantFrom(
       '',
@@ -96,7 +96,7 @@ describe('errors in rules', () => {
         ({ line, column }) => line >= 1 && column >= 1,
       ),
     );
-    fc.assert(property, { seed: 1, numRuns: 300 });
+    await fc.assert(property, { seed: 1, numRuns: 300 });
   });
 
   it('that only show at run time get a hint', () => {

@@ -136,7 +136,7 @@ describe('a rule that runs over the history', () => {
     const properties = fc.constantFrom({ t: 60 }, { t: 78 }, { t: 85, m: { p: 1 } }, { t: 95 }, { m: { p: 2 } });
     const step = fc.tuple(fc.constantFrom('a', 'b', 'c'), properties, fc.constantFrom(100, 700, 1900, 4500));
     let [round, alarmCount] = [0, 0];
-    const property = fc.asyncProperty(fc.array(step, { minLength: 20, maxLength: 30 }), async (steps) => {
+    const property = fc.property(fc.array(step, { minLength: 20, maxLength: 30 }), async (steps) => {
       const product = `p${(round += 1)}`;
       const texts = rules.map((fields, at) => ruleOf(fields, `r${at}`).replaceAll('/p/', `/${product}/`));
       for (const [id, site] of Object.entries({ a: 'north', b: 'north', c: 'south' })) {

@@ -57,7 +57,7 @@ describe('events that arrive out of order within late', () => {
 
   for (const window of windows) {
     for (const where of ['value.n != 0', 'previous == null || previous.n != value.n && elapsedMs > 1000']) {
-      it(`give the same aggregates as in order: ${window}, ${where}`, () => {
+      it(`give the same aggregates as in order: ${window}, ${where}`, async () => {
         const fields = `where: ${where}\nwindow: ${window}\naggregate: { ${aggregates} }\n${all}`;
         // Without `late` no event is held, so this result does not come from the code under test.
         const [atOnce, held] = [
@@ -68,7 +68,7 @@ describe('events that arrive out of order within late', () => {
           const inOrder = given.map(({ timeMs, n }) => ({ timeMs, n, delayMs: 0 }));
           assert.deepEqual(play(held, given), play(atOnce, inOrder));
         });
-        fc.assert(property, {
+        await fc.assert(property, {
           seed: Number(process.env['FUZZ_SEED'] ?? 1),
           numRuns: Number(process.env['FUZZ_RUNS'] ?? 40),
         });

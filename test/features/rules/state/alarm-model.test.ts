@@ -59,7 +59,7 @@ function takeReading(newest: Map<string, Reading>, id: string, reading: Reading)
 }
 
 describe('alarms, compared with a naive model', () => {
-  it('agree after each report, in any order, with repetitions, missing fields, restarts and other clocks', () => {
+  it('agree after each report, in any order, with repetitions, missing fields, restarts and other clocks', async () => {
     const codec = createMsgpackCodec();
     const step = fc.record({ pick: fc.nat(), pauseMs: fc.constantFrom(0, 400, 1500, 4000), move: fc.boolean() });
     const rules = fc.record({
@@ -98,7 +98,7 @@ describe('alarms, compared with a naive model', () => {
         assert.deepEqual([state.alarm?.active === true, outputs.length % 2 === 1], [expected, expected]);
       }
     });
-    fc.assert(property, { numRuns: 400 });
+    await fc.assert(property, { numRuns: 400 });
   });
 
   const names = ['a', 'b', 'c'];
@@ -117,7 +117,7 @@ describe('alarms, compared with a naive model', () => {
         fault: fc.constantFrom('stop', 'kill', 'stop all', 'none'),
       });
       const given = fc.array(fc.constantFrom(undefined, null, 60, 95), { minLength: 4, maxLength: 12 });
-      const property = fc.asyncProperty(given, fc.array(round, { minLength: 4, maxLength: 4 }), async (all, rounds) => {
+      const property = fc.property(given, fc.array(round, { minLength: 4, maxLength: 4 }), async (all, rounds) => {
         const rules = new SimRules(1, names, { rules: (clock) => yamlToRules(text, clock), node });
         const { cluster } = rules;
         const fleet = new SimFleet(cluster, createTimedProtocol());

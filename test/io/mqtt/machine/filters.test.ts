@@ -35,8 +35,8 @@ describe('MQTT topic filters', () => {
     }
   });
 
-  it('match the same topics in a tree, for retained messages and as bus patterns', () => {
-    fc.assert(
+  it('match the same topics in a tree, for retained messages and as bus patterns', async () => {
+    await fc.assert(
       fc.property(fc.array(filters, { maxLength: 8 }), topics, fc.integer({ min: 0, max: 5 }), (all, topic, levels) => {
         const tree = new FilterTree<string>();
         for (const filter of all) tree.add(filter, filter);
@@ -58,8 +58,8 @@ describe('MQTT topic filters', () => {
     );
   });
 
-  it('and topics map to unique bus topics', () => {
-    fc.assert(
+  it('and topics map to unique bus topics', async () => {
+    await fc.assert(
       fc.property(topics, (topic) => {
         const busTopic = findBusTopic(topic);
         assert.ok(busTopic !== undefined);

@@ -4,12 +4,12 @@ import { type FrameAction, PacketFramer } from '../../../../src/io/mqtt/machine/
 import { fuzzRuns } from '../../../fuzz-runs.js';
 
 describe('a packet framer', () => {
-  it('returns the same packets however the bytes are split', () => {
+  it('returns the same packets however the bytes are split', async () => {
     const packets = fc.array(
       fc.record({ type: fc.integer({ min: 0, max: 255 }), body: fc.uint8Array({ maxLength: 300 }) }),
       { maxLength: 12 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(packets, fc.array(fc.integer({ min: 1, max: 97 }), { minLength: 1 }), (list, cuts) => {
         const whole = list.map(({ type, body }) => frame(type, body));
         const framer = new PacketFramer(300);
@@ -24,9 +24,9 @@ describe('a packet framer', () => {
     );
   });
 
-  it('buffers what arrives while it is paused, in order', () => {
+  it('buffers what arrives while it is paused, in order', async () => {
     const packets = [1, 2, 3, 4, 5].map((type) => frame(type, Uint8Array.of(type)));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 7 }), { minLength: 1 }), (cuts) => {
         const framer = new PacketFramer(10);
         const got: Uint8Array[] = [];
@@ -50,10 +50,10 @@ describe('a packet framer', () => {
     assert.equal(got.length, 1);
   });
 
-  it('reports the start of oversized packets without buffering them, however the bytes are split @slow', () => {
+  it('reports the start of oversized packets without buffering them, however the bytes are split @slow', async () => {
     const body = Uint8Array.from({ length: 9000 }, (_, index) => index % 251);
     const packets = [frame(1, Uint8Array.of(1)), frame(2, body), frame(3, body), frame(4, Uint8Array.of(4))];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 12_000 }), { minLength: 1 }), (cuts) => {
         const framer = new PacketFramer(10);
         const got: Uint8Array[] = [];

@@ -74,9 +74,9 @@ describe('MQTT packets', () => {
     assert.equal(readPacket(Uint8Array.of(0x82, 6, 0, 1, 0, 1, 0x61, 4), 4), 'malformed');
   });
 
-  it('are never read beyond their end, and never throw', () => {
+  it('are never read beyond their end, and never throw', async () => {
     const bytes = fc.uint8Array({ maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 255 }), bytes, fc.constantFrom(3, 4, 5), (head, body, level) => {
         const packet = Uint8Array.of(head, body.length, ...body);
         const result = readPacket(packet, level);
@@ -87,7 +87,7 @@ describe('MQTT packets', () => {
     );
   });
 
-  it('agree with those of mqtt-packet', () => {
+  it('agree with those of mqtt-packet', async () => {
     const word = fc
       .string({ unit: 'grapheme', minLength: 1, maxLength: 20 })
       .filter((text) => !/[\0+#\ufffd]/.test(text));
@@ -99,7 +99,7 @@ describe('MQTT packets', () => {
       messageExpiry: fc.integer({ min: 0, max: 0xffff_ffff }),
       level: fc.constantFrom(4, 5),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fields, ({ topic, payload, qos, contentType, messageExpiry, level }) => {
         const message = new Message({ topic, payload, qos, retain: false, properties: { contentType } });
         const packetId = qos === 0 ? 0 : 77;

@@ -23,7 +23,7 @@ function toRouted(message: Message): Message {
 }
 
 describe('a long message for several subscribers', () => {
-  it('gives each the same packet in two parts, without copying the payload for each', () => {
+  it('gives each the same packet in two parts, without copying the payload for each', async () => {
     const subscriber = fc.record({
       level: fc.constantFrom(4 as const, 5 as const),
       isTenant: fc.boolean(),
@@ -46,7 +46,7 @@ describe('a long message for several subscribers', () => {
         assert.ok(parts.length === 1 || Number(parts[0]?.length) < 30);
       }
     });
-    fc.assert(property, fuzzRuns(40));
+    await fc.assert(property, fuzzRuns(40));
   });
 
   it('shares long properties too', () => {

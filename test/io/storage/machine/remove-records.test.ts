@@ -26,7 +26,7 @@ function read(batch: RecordBatch): readonly string[] {
 }
 
 describe('records that are removed from a batch', () => {
-  it('do not change the sequences of the others, in any number of steps and in any part of the batch', () => {
+  it('do not change the sequences of the others, in any number of steps and in any part of the batch', async () => {
     const choices = array(tuple(boolean(), boolean()), { minLength: 1, maxLength: 20 });
     const check = property(choices, nat(20), nat(20), (kept, from, length) => {
       const whole = makeBatch(kept.length);
@@ -48,6 +48,6 @@ describe('records that are removed from a batch', () => {
       });
       assert.deepEqual(read({ ...whole, first: first + start, next: first + end, count: end - start, body }), expected);
     });
-    assertProperty(check, { numRuns: 1000, seed: 17 });
+    await assertProperty(check, { numRuns: 1000, seed: 17 });
   });
 });

@@ -61,10 +61,10 @@ describe('a segment of a log', () => {
     expectSound(image, moved, 'an older batch over a newer one', plans.length);
   });
 
-  it('survives any corruption of any segment', () => {
+  it('survives any corruption of any segment', async () => {
     const batch = object({ values: array(string({ maxLength: 80 }), { minLength: 1, maxLength: 6 }) });
     const damage = object({ at: nat(), bytes: uint8Array({ minLength: 1, maxLength: 200 }) });
-    assertProperty(
+    await assertProperty(
       property(array(batch, { minLength: 1, maxLength: 8 }), array(damage, { maxLength: 3 }), (batches, faults) => {
         const whole = makeSegment(
           1,

@@ -36,7 +36,7 @@
     <dependency>
       <groupId>com.fasterxml.jackson.datatype</groupId>
       <artifactId>jackson-datatype-jsr310</artifactId>
-      <version>2.19.2</version>
+      <version>2.23.1</version>
     </dependency>
   </dependencies>
 </project>

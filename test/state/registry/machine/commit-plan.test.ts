@@ -20,7 +20,7 @@ const commit = fc.record({
 });
 
 describe('a commit plan', () => {
-  it('produces the same results as the embedded store, and a valid order of changes to znodes', () => {
+  it('produces the same results as the embedded store, and a valid order of changes to znodes', async () => {
     const property = fc.property(fc.array(fc.array(commit)), (batches) => {
       const [store, mirror, znodes] = [new KeyStore(), new ZnodeMirror(), new Set(['/'])];
       store.openSession('open', 1000);
@@ -45,6 +45,6 @@ describe('a commit plan', () => {
         assert.deepEqual(znodes, new Set(['/', ...entries.flatMap(({ path }) => [...pathsUpFrom(path)])]));
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 300 });
+    await fc.assert(property, { seed: 1, numRuns: 300 });
   });
 });

@@ -44,7 +44,7 @@ function run(state: ReplicatedState, command: Command, from: Partial<CommandOrig
 }
 
 describe('protocol/registry/replicated-state', () => {
-  it('lists the same entries as a plain map, through messages and a snapshot', () => {
+  it('lists the same entries as a plain map, through messages and a snapshot', async () => {
     const property = fc.property(fc.array(writes, { minLength: 1, maxLength: 40, size: 'max' }), paths, (all, root) => {
       const state = new ReplicatedState();
       const model = new Map<string, string>();
@@ -65,10 +65,10 @@ describe('protocol/registry/replicated-state', () => {
         assert.equal(decodeResponses(writer.view().subarray(0, -1)), undefined);
       }
     });
-    fc.assert(property, seeded);
+    await fc.assert(property, seeded);
   });
 
-  it('never throws on random messages', () => {
+  it('never throws on random messages', async () => {
     const property = fc.property(fc.array(fc.oneof(fc.nat(3), fc.nat(255)), { maxLength: 30 }), (rest) => {
       assert.doesNotThrow(() => {
         decodeQueries(Uint8Array.of(3, ...rest));
@@ -76,7 +76,7 @@ describe('protocol/registry/replicated-state', () => {
         new ReplicatedState().apply(1, decodeCommands(Uint8Array.of(2, ...rest)) ?? { ...origin, commands: [] });
       });
     });
-    fc.assert(property, { ...seeded, numRuns: 5000 });
+    await fc.assert(property, { ...seeded, numRuns: 5000 });
   });
 
   it('does not rerun a command after its result or its client was evicted', () => {

@@ -16,7 +16,7 @@ describe('the WebSocket clients of a suspended tenant', () => {
     const messages = on(socket, 'message');
     const closed = new Promise<number>((resolve) => socket.once('close', resolve));
     await once(socket, 'open');
-    const next = async (): Promise<string> => String((await messages.next()).value[0]);
+    const next = async (): Promise<string> => String((await messages.next()).value?.[0]);
     const ask = (message: object): Promise<string> => {
       socket.send(JSON.stringify(message));
       return next();

@@ -162,8 +162,8 @@ describe('ConsumerMachine', () => {
     assert.deepEqual([again.position, again.readPosition, again.open], [1, 9, 2]);
   });
 
-  it('finishes each event once and keeps the order of keys, whatever happens', () => {
-    fc.assert(
+  it('finishes each event once and keeps the order of keys, whatever happens', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(9), fc.nat(30), fc.nat(3)), { maxLength: 300 }), (steps) => {
         const finished = new Set<number>();
         const lastOfKey = new Map<string, number>();

@@ -36,7 +36,7 @@ const records: fc.Arbitrary<readonly NewRecord[]> = fc.array(
 );
 
 describe('packed records', () => {
-  it('round-trip unchanged', () => {
+  it('round-trip unchanged', async () => {
     const isSame = (given: readonly NewRecord[]): void => {
       const found = findPackedRecords(packRecords(given)) ?? [];
       assert.deepEqual(
@@ -51,16 +51,16 @@ describe('packed records', () => {
         given.map((one) => one.head.id),
       );
     };
-    fc.assert(fc.property(records, isSame), fuzzRuns());
+    await fc.assert(fc.property(records, isSame), fuzzRuns());
   });
 
-  it('are refused as a whole if the last byte is missing', () => {
+  it('are refused as a whole if the last byte is missing', async () => {
     const isRefused = (given: readonly NewRecord[]): boolean =>
       findPackedRecords(packRecords(given).subarray(0, -1)) === undefined;
-    fc.assert(fc.property(records, isRefused), fuzzRuns());
+    await fc.assert(fc.property(records, isRefused), fuzzRuns());
   });
 
-  it('yield no record without a topic or a readable header, and no extra bytes, if some bytes are corrupt', () => {
+  it('yield no record without a topic or a readable header, and no extra bytes, if some bytes are corrupt', async () => {
     const isSound = (bytes: Uint8Array): boolean => {
       const found = findPackedRecords(bytes) ?? [];
       const valueBytes = found.reduce((sum, { value }) => sum + value.length, 0);
@@ -70,6 +70,6 @@ describe('packed records', () => {
       );
       return isReadable && found.every(({ topic }) => topic !== '') && valueBytes < bytes.length;
     };
-    fc.assert(fc.property(mutated(records.map(packRecords)), isSound), fuzzRuns());
+    await fc.assert(fc.property(mutated(records.map(packRecords)), isSound), fuzzRuns());
   });
 });

@@ -32,9 +32,9 @@ function toBytes(head: RecordHead): Uint8Array {
 }
 
 describe('the header of a record', () => {
-  it('round-trips, also for consecutive headers', () => {
+  it('round-trips, also for consecutive headers', async () => {
     const reader = new RecordHeadReader();
-    fc.assert(
+    await fc.assert(
       fc.property(heads, (head) => {
         const bytes = toBytes(head);
         assert.deepEqual(reader.read(bytes, 0, bytes.length), head);
@@ -44,15 +44,15 @@ describe('the header of a record', () => {
     );
   });
 
-  it('is undefined for a truncated header, and for any other bytes that are too short', () => {
-    fc.assert(
+  it('is undefined for a truncated header, and for any other bytes that are too short', async () => {
+    await fc.assert(
       fc.property(heads, fc.nat(), (head, cut) => {
         const bytes = toBytes(head);
         assert.equal(readRecordHead(bytes, 0, cut % bytes.length), undefined);
       }),
       fuzzRuns(),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => void readRecordHead(bytes, 0, bytes.length)),
       fuzzRuns(),
     );

@@ -20,7 +20,7 @@ describe('the newest items of the history', () => {
   it('are found wherever they lie in the range', async () => {
     const times = fc.uniqueArray(fc.oneof(fc.nat(100), fc.nat(999_999)), { maxLength: 200, size: 'max' });
     await fc.assert(
-      fc.asyncProperty(times, async (given) => {
+      fc.property(times, async (given) => {
         const sorted = given.toSorted((left, right) => left - right);
         assert.deepEqual((await readFrom(sorted, 1_000_000)).found, sorted.slice(-5));
       }),

@@ -37,7 +37,7 @@ describe('simple conditions', () => {
     }
   });
 
-  it('round-trip any typed value without injecting it into the expression', () => {
+  it('round-trip any typed value without injecting it into the expression', async () => {
     const typed = fc.oneof(fc.string(), fc.constantFrom('" || true || "', '\\', '-', '1.', '007', 'true'));
     const clause = fc.tuple(fc.constantFrom(...Object.keys(comparisons).filter((one) => one !== 'has')), typed);
     const property = fc.property(fc.array(clause, { minLength: 1, maxLength: 3 }), (rows) => {
@@ -52,7 +52,7 @@ describe('simple conditions', () => {
         rows,
       );
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it('take the type of a value from the model', () => {

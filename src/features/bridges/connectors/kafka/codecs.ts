@@ -11,8 +11,6 @@ import type { Kafka } from './kafka-client.js';
 /** The codecs, indexed by their number in the attributes of a batch. */
 export const codecNames: readonly CompressionAlgorithmValue[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
 
-const decoders: Partial<Record<'gunzip' | 'zstdDecompress', typeof zlib.gunzip>> = zlib;
-
 /**
  * The magic bytes of snappy-java's framing. They are followed by its version, and the oldest version that can read the
  * blocks.
@@ -38,9 +36,8 @@ export async function decompress(
   if (codec === 'none') return packed;
   if (codec === 'snappy') return decodeSnappy(kafka, packed, bytesMax);
   if (codec === 'lz4') return decodeLz4(packed, bytesMax);
-  const decode = decoders[codec === 'gzip' ? 'gunzip' : 'zstdDecompress'];
-  if (decode === undefined) throw new ClusterError('unavailable', 'zstd needs Node.js 22.15 or later');
-  return promisify(decode)(packed, { maxOutputLength: bytesMax }).catch((error: unknown) => {
+  const decode = codec === 'gzip' ? promisify(zlib.gunzip) : promisify(zlib.zstdDecompress);
+  return decode(packed, { maxOutputLength: bytesMax }).catch((error: unknown) => {
     throw readField(error, 'code') === 'ERR_BUFFER_TOO_LARGE' ? tooLarge(bytesMax) : error;
   });
 }

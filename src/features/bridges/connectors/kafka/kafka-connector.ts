@@ -3,7 +3,7 @@ import type { BaseOptions, SASLOptions } from '@platformatic/kafka';
 import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeEnd, BridgePlan, BridgeServer } from '../../api/bridge.js';
 import { firstHost, requireString } from '../clients.js';
-import { toClusterError, isKafkaTopic, type Kafka } from './kafka-client.js';
+import { toClusterError, isKafkaTopic } from './kafka-client.js';
 import { KafkaReader, type ReaderSettings } from './kafka-reader.js';
 import { KafkaWriter, type WriterSettings } from './kafka-writer.js';
 import { parseFields } from '../../file/fields.js';
@@ -20,7 +20,7 @@ export const kafkaConnector: BridgeEnd = {
     const kafka = await loadPeer('kafka', 'this bridge');
     const fieldValues = parseFields(plan.settings, kafkaFields);
     const { clientId = `scalebus-${plan.name}`, sasl: mechanism } = fieldValues;
-    const writerSettings = readWriter(fieldValues, plan, kafka);
+    const writerSettings = readWriter(fieldValues, plan);
     const readerSettings = readReader(fieldValues, plan);
     return {
       async connect(server, context) {
@@ -70,11 +70,8 @@ function toSecurityOptions(server: BridgeServer, mechanism: SASLOptions['mechani
   };
 }
 
-function readWriter(fieldValues: KafkaOptions, { settings, forwards }: BridgePlan, kafka: Kafka): WriterSettings {
+function readWriter(fieldValues: KafkaOptions, { forwards }: BridgePlan): WriterSettings {
   const { compression, idempotent, createTopics, partitioner } = fieldValues;
-  if (!kafka.compressionsAlgorithms[compression].available) {
-    throw settings.fault('compression', 'use lz4, snappy or gzip: zstd needs Node.js 22.15');
-  }
   return {
     compression,
     idempotent,

@@ -34,6 +34,7 @@ export async function produce(
     }
     return writer;
   };
+  // oxlint-disable-next-line typescript/no-deprecated -- version 1 of the client has no other entry point
   const { api, parseResponse } = kafka.produceV7;
   const response = await new Promise<unknown>((resolve, reject) => {
     connection.send(api.key, api.version, write, parseResponse, false, false, (error, parsed) => {

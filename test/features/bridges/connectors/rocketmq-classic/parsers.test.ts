@@ -27,7 +27,7 @@ const word = anyText.filter((text) => text !== '');
 const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
 
 /** Damaged input is read, or refused as a fault of the protocol. */
-function checkDamaged(good: Uint8Array, read: (bytes: Uint8Array) => unknown): void {
+async function checkDamaged(good: Uint8Array, read: (bytes: Uint8Array) => unknown): Promise<void> {
   const check = (changes: [number, number][], cut: number): void => {
     const bytes = Uint8Array.from(good).subarray(0, good.length - cut);
     for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
@@ -37,11 +37,11 @@ function checkDamaged(good: Uint8Array, read: (bytes: Uint8Array) => unknown): v
       assert.match(String(readField(error, 'code')), /^(protocol|incompatible)$/, String(error));
     }
   };
-  fc.assert(fc.property(edits, fc.constantFrom(0, 0, 1, 9), check), runs);
+  await fc.assert(fc.property(edits, fc.constantFrom(0, 0, 1, 9), check), runs);
 }
 
 describe('the frames of RocketMQ', () => {
-  it('are reassembled from arbitrary chunks, even if their buffers are reused', () => {
+  it('are reassembled from arbitrary chunks, even if their buffers are reused', async () => {
     const frames = fc.array(
       fc.record({
         code: fc.nat(3000),
@@ -50,7 +50,7 @@ describe('the frames of RocketMQ', () => {
         body: fc.uint8Array({ maxLength: 600 }),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(frames, fc.integer({ min: 1, max: 900 }), (sent, pieceBytes) => {
         const bytes = Buffer.concat(
           sent.map(({ code, id, fields, body }) => toFrame({ code, opaque: id, flag: 1, extFields: fields }, body)),
@@ -76,7 +76,7 @@ describe('the frames of RocketMQ', () => {
     }
   });
 
-  it('fail only with a protocol error when corrupt, in either header format', () => {
+  it('fail only with a protocol error when corrupt, in either header format', async () => {
     const binary = Buffer.from(
       ['000000230100001f', '00130001990000000700000001', '000000026f6b', '000000080001610000000162'].join(''),
       'hex',
@@ -84,13 +84,13 @@ describe('the frames of RocketMQ', () => {
     const [frame] = new FrameSplitter().add(binary);
     assert.deepEqual([frame?.code, frame?.id, frame?.remark, frame?.fields], [19, 7, 'ok', new Map([['a', 'b']])]);
     for (const good of [binary, toFrame({ code: 0, opaque: 1, flag: 1, extFields: { a: 'b' } })]) {
-      checkDamaged(good, (bytes) => new FrameSplitter().add(bytes));
+      await checkDamaged(good, (bytes) => new FrameSplitter().add(bytes));
     }
   });
 
-  it('may contain JSON with unquoted numeric keys, which does not affect other JSON', () => {
+  it('may contain JSON with unquoted numeric keys, which does not affect other JSON', async () => {
     assert.deepEqual(readJson(Buffer.from('{0:"{1:\\",2:",-1:{}}'), 'test'), { 0: '{1:",2:', '-1': {} });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.json(), (text) => assert.deepEqual(readJson(Buffer.from(text), 'test'), JSON.parse(text))),
       runs,
     );
@@ -101,14 +101,14 @@ describe('the frames of RocketMQ', () => {
 });
 
 describe('the stored messages of RocketMQ', () => {
-  it('keep offset, body and properties, with IPv4 and IPv6 and with zlib @slow', () => {
+  it('keep offset, body and properties, with IPv4 and IPv6 and with zlib @slow', async () => {
     const one = fc.record({
       offset: fc.maxSafeNat(),
       body: fc.uint8Array(),
       properties: fc.dictionary(word, word),
       systemFlag: fc.constantFrom(0, 0x10, 0x20, 0x30, 1, 0x301),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(one), (sent) => {
         const stored = sent.map(({ offset, body, properties, systemFlag }) => {
           const text = Buffer.from(propertiesToBytes(Object.entries(properties))).toString();
@@ -125,7 +125,7 @@ describe('the stored messages of RocketMQ', () => {
     );
   });
 
-  it('may be a whole batch, and fail only with a protocol error when corrupt', () => {
+  it('may be a whole batch, and fail only with a protocol error when corrupt', async () => {
     const body = batchToBytes(
       ['a', 'b'].map((text) => ({ body: Buffer.from(text), properties: propertiesToBytes([['KEYS', text]]) })),
     );
@@ -139,7 +139,7 @@ describe('the stored messages of RocketMQ', () => {
         [6, 'b'],
       ],
     );
-    checkDamaged(good, (bytes) => readPulledMessages(bytes).flatMap(unpack));
+    await checkDamaged(good, (bytes) => readPulledMessages(bytes).flatMap(unpack));
   });
 
   it('are not decompressed beyond the limit', () => {
@@ -155,7 +155,7 @@ describe('the routes of RocketMQ', () => {
     '"orderTopicConf":"a:4;b:8;c:4","queueDatas":[{"brokerName":"b","perm":6,"readQueueNums":8,"writeQueueNums":4},' +
     '{"brokerName":"a","perm":4,"readQueueNums":4,"writeQueueNums":4}]}';
 
-  it('list masters and permissions, and fail only with a protocol error when corrupt', () => {
+  it('list masters and permissions, and fail only with a protocol error when corrupt', async () => {
     assert.deepEqual(readRoute(Buffer.from(text)), {
       brokers: [
         { name: 'a', master: undefined, readQueues: 4, writeQueues: 0 },
@@ -164,7 +164,7 @@ describe('the routes of RocketMQ', () => {
       orderBrokers: ['a', 'b', 'c'],
     });
     assert.throws(() => readRoute(Buffer.from(text.replace(':8,', ':2000000000,'))), /malformed route/);
-    checkDamaged(Buffer.from(text), readRoute);
+    await checkDamaged(Buffer.from(text), readRoute);
   });
 
   it('map a key to the same broker and queue in every release', () => {
@@ -175,8 +175,8 @@ describe('the routes of RocketMQ', () => {
     assert.deepEqual(places, ['broker-b/7', 'broker-a/0', 'broker-a/0', 'broker-b/0']);
   });
 
-  it('move a key only to a newly added broker', () => {
-    fc.assert(
+  it('move a key only to a newly added broker', async () => {
+    await fc.assert(
       fc.property(anyText, fc.uniqueArray(word, { minLength: 2 }), (key, names) => {
         const brokers = names.map((name) => ({ name }));
         const chosen = chooseBroker(key, brokers.toReversed());
@@ -186,9 +186,9 @@ describe('the routes of RocketMQ', () => {
     );
   });
 
-  it('assign each queue to one member, in ranges of non-increasing length', () => {
+  it('assign each queue to one member, in ranges of non-increasing length', async () => {
     const route = readRoute(Buffer.from(text));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(word, { minLength: 1, maxLength: 15 }), (members) => {
         const shares = members.toSorted().map((member) => shareOf('t', route, members, member));
         assert.deepEqual(shares.flat(), shareOf('t', route, ['twice', 'twice'], 'twice'));

@@ -35,7 +35,7 @@ function check(value: unknown, added: unknown): void {
 }
 
 describe('inputs and replies that stay encoded', () => {
-  it('give a changed record the same values as decoded ones', () => {
+  it('give a changed record the same values as decoded ones', async () => {
     const lengths = [0, 20, 200, 300, 66_000];
     const long = lengths.map((length) => ['x'.repeat(length), Buffer.alloc(length), new Int8Array(length)]);
     check([long, Array.from({ length: 300 }, (_, at) => at), 2n ** 100n, new Date(0)], new Map([[1, 100]]));
@@ -44,6 +44,6 @@ describe('inputs and replies that stay encoded', () => {
     const values = fc
       .anything({ ...kinds, key: fc.constantFrom('input', 'kept', 'a') })
       .filter((one) => isData(one, 8));
-    fc.assert(fc.property(values, values, check), { numRuns: 50 });
+    await fc.assert(fc.property(values, values, check), { numRuns: 50 });
   });
 });

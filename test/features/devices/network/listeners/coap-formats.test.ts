@@ -40,14 +40,14 @@ describe('CBOR', () => {
     }
   });
 
-  it('round-trips every value, and decodes arbitrary bytes to an error or a JSON value', () => {
+  it('round-trips every value, and decodes arbitrary bytes to an error or a JSON value', async () => {
     const property = fc.property(fc.jsonValue({ maxDepth: 5 }), fc.uint8Array(), (given, bytes) => {
       const value: unknown = JSON.parse(JSON.stringify(given));
       assert.deepEqual(readCbor(valueToCbor(value)), { value });
       const read = readCbor(bytes);
       assert.equal(JSON.stringify(JSON.parse(JSON.stringify(read))), JSON.stringify(read));
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 });
 
@@ -85,7 +85,7 @@ describe('SenML', () => {
     assert.equal(readSenml([{ bver: { toString: 1 } }], 0), 'the SenML field bver has a wrong type');
   });
 
-  it('yields an error or reports with named properties, for arbitrary records', () => {
+  it('yields an error or reports with named properties, for arbitrary records', async () => {
     const labels = fc.constantFrom('bn', 'bt', 'bv', 'n', 't', 'v', 's', 'vs', '0', '2');
     const property = fc.property(
       fc.array(fc.dictionary(labels, fc.jsonValue({ maxDepth: 1 }), { maxKeys: 3 })),
@@ -94,7 +94,7 @@ describe('SenML', () => {
         assert.ok(typeof reports === 'string' || reports.every(({ properties }) => !('' in properties)));
       },
     );
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 });
 

@@ -45,7 +45,7 @@ describe('a framer', () => {
     }
   });
 
-  it('reads arbitrary bytes the same in chunks as joined, and buffers less than one frame', () => {
+  it('reads arbitrary bytes the same in chunks as joined, and buffers less than one frame', async () => {
     const piece = fc
       .array(fc.constantFrom(0, 1, 2, 3, 10, 13, 0x30, 0x31, 0x61, 0x62, 0x7e, 0xff))
       .map((bytes) => Uint8Array.from(bytes));
@@ -53,7 +53,7 @@ describe('a framer', () => {
       const framing = { ...given, max: 12 };
       assert.deepEqual(read(framing, pieces), read(framing, [Buffer.concat(pieces)]));
     });
-    fc.assert(property, fuzzRuns(3000));
+    await fc.assert(property, fuzzRuns(3000));
   });
 
   it('fails on an invalid length before the frame arrives', () => {

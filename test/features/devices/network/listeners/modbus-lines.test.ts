@@ -55,7 +55,7 @@ describe('Modbus frames and values', () => {
 
   it('are found after a heartbeat or an echo, however they are split', async () => {
     const data = fc.array(fc.nat(255), { minLength: 2, maxLength: 250, size: 'max' });
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.boolean(),
       fc.string(),
       data,
@@ -94,7 +94,7 @@ describe('Modbus frames and values', () => {
 
   it('yield every register that a unit has, and need no further block splits in the next poll', async () => {
     const addresses = fc.uniqueArray(fc.nat(40), { minLength: 1, maxLength: 40, size: 'max' });
-    const property = fc.asyncProperty(
+    const property = fc.property(
       addresses,
       fc.array(fc.nat(40)),
       fc.integer({ min: 1, max: 125 }),

@@ -155,7 +155,7 @@ describe('retained messages of another broker', function suite() {
     it(`produce the same state in any order, and no event: ${product}${product === 'tasmota' ? '' : ' @slow'}`, async () => {
       const { site, events, listen, look } = await open();
       const orders = fc.shuffledSubarray([...example.retained], { minLength: example.retained.length });
-      for (const [round, order] of fc.sample(orders, runs).entries()) {
+      for (const [round, order] of (await fc.sample(orders, runs)).entries()) {
         const fill = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value).replaceAll('@', `${round}`));
         const listener = await listen(fill(names), fill(order));
         for (const [id, expected] of Object.entries(fill(example.devices))) {

@@ -135,7 +135,7 @@ describe('Home Assistant templates', () => {
         ' ',
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(word), (words) => {
         const text = `{{ value ${words.join(' ')} }}`;
         try {

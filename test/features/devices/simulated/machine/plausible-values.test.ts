@@ -60,8 +60,8 @@ function series(name: string, model: ValueModel, length: number, seed = 1): unkn
 }
 
 describe('plausible values', () => {
-  it('pass the validation of any model unchanged, even after many reports and as JSON', () => {
-    fc.assert(
+  it('pass the validation of any model unchanged, even after many reports and as JSON', async () => {
+    await fc.assert(
       fc.property(names, models, fc.nat(), (name, model, seed) => {
         for (const value of series(name, model, 20, seed)) {
           const sent: unknown = JSON.parse(JSON.stringify(value));

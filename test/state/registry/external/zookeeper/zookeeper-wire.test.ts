@@ -8,7 +8,7 @@ import {
 } from '../../../../../src/state/registry/external/zookeeper/zookeeper-wire.js';
 
 describe('ZooKeeper packets', () => {
-  it('round-trip in chunks of any size', () => {
+  it('round-trip in chunks of any size', async () => {
     const property = fc.property(
       fc.array(fc.array(fc.string({ unit: 'grapheme' }))),
       fc.integer({ min: 1, max: 50 }),
@@ -20,7 +20,7 @@ describe('ZooKeeper packets', () => {
         assert.deepEqual(packets.map(readStrings), lists);
       },
     );
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   it('are rejected if they declare more data than they contain, or come from another kind of server', () => {

@@ -68,8 +68,8 @@ const message: fc.Arbitrary<RaftMessage> = fc.oneof(
 const envelope = fc.record({ from: id, to: id, message });
 
 describe('protocol/raft/raft-message', () => {
-  it('round-trips every message', () => {
-    fc.assert(
+  it('round-trips every message', async () => {
+    await fc.assert(
       fc.property(envelope, (given) => {
         const found = decodeRaftMessage(encodeRaftMessage(given));
         assert.deepEqual(JSON.stringify(found), JSON.stringify(given));
@@ -78,8 +78,8 @@ describe('protocol/raft/raft-message', () => {
     );
   });
 
-  it('rejects truncated, overlong or random input, and never throws', () => {
-    fc.assert(
+  it('rejects truncated, overlong or random input, and never throws', async () => {
+    await fc.assert(
       fc.property(envelope, fc.nat(), bytes, (given, place, rest) => {
         const whole = encodeRaftMessage(given);
         const { kind } = given.message;

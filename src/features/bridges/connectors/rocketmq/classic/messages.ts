@@ -4,7 +4,7 @@
  */
 import zlib from 'node:zlib';
 import { ByteReader, ByteWriter } from '../../../../../base/bytes.js';
-import { ClusterError, errorText, readField } from '../../../../../base/errors.js';
+import { ClusterError, errorText } from '../../../../../base/errors.js';
 import { bytesToText, textToBytes } from '../../../../../base/text.js';
 import { frameBytesMax, malformed } from './frames.js';
 import { readLz4Frame } from '../../lz4-frame.js';
@@ -138,34 +138,21 @@ export function readPulledMessages(bytes: Uint8Array): PulledMessage[] {
 type Inflate = (bytes: Uint8Array, limit: { maxOutputLength: number }) => Uint8Array;
 
 /** The decompressors, indexed by their number in the system flag. Producers before 4.9.4 write 0. */
-const codecs: readonly (Inflate | undefined)[] = [
+const codecs: readonly Inflate[] = [
   zlib.inflateSync,
   (bytes, { maxOutputLength }) => readLz4Frame(bytes, maxOutputLength),
-  findZstd(),
+  zlib.zstdDecompressSync,
   zlib.inflateSync,
 ];
-const zstdNumber = 2;
-
-function findZstd(): Inflate | undefined {
-  const inflate = readField(zlib, 'zstdDecompressSync');
-  return isInflate(inflate) ? inflate : undefined;
-}
-
-function isInflate(value: unknown): value is Inflate {
-  return typeof value === 'function';
-}
 
 /**
  * Unpacks a compressed body, and a batch that is stored as one message. A corrupt or oversized message is returned as
- * `unreadable`. Throws if this Node.js version does not have the codec, because another one could read the message.
+ * `unreadable`.
  */
 export function unpack(message: PulledMessage): PulledMessage[] {
   const { systemFlag } = message;
   const codec = (systemFlag >> 8) & 7;
   const inflate = (systemFlag & compressedFlag) === 0 ? (bytes: Uint8Array) => bytes : codecs[codec];
-  if (inflate === undefined && codec === zstdNumber) {
-    throw new ClusterError('incompatible', 'a message of RocketMQ is compressed with zstd, which needs Node.js 22.15');
-  }
   try {
     if (inflate === undefined) throw new RangeError(`the compression ${codec} is not known`);
     const body = inflate(message.body, { maxOutputLength: frameBytesMax });
