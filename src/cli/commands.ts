@@ -83,8 +83,7 @@ export async function buildCommands(context: CommandContext, onlyNodeCommand = f
     .configureOutput({
       writeOut: (text) => terminal.line(text.trimEnd()),
       writeErr: (text) => terminal.note(text.trimEnd()),
-      // The value of a misspelt flag may be a key.
-      outputError: (text, write) => write(text.replace(/(unknown option '[^=']*)=.*'/s, "$1'")),
+      outputError: (text, write) => write(withoutValues(text)),
     })
     .commandsGroup('Other commands:')
     .helpCommand(true)
@@ -93,6 +92,13 @@ export async function buildCommands(context: CommandContext, onlyNodeCommand = f
   addNodeCommand(program, terminal);
   if (!onlyNodeCommand) (await (loadedCommands ??= loadCommandAdder()))(program, context);
   return program;
+}
+
+/** Removes the value of a misspelt flag and the list of surplus arguments from an error, because they may be secrets. */
+function withoutValues(text: string): string {
+  return text
+    .replace(/(unknown option '[^=']*)=.*'/s, "$1'")
+    .replace(/(too many arguments.*? but got \d+):.*\./s, '$1.');
 }
 
 /** Caches the declared commands, for a process that runs many commands. */

@@ -47,6 +47,13 @@ describe('command line', () => {
     }
   });
 
+  it('never shows a surplus argument, which may be the rest of a secret', async () => {
+    const { run, terminal } = makeCommandLine();
+    assert.equal(await run('pub', '/a', '1', '--key', 'two', 'topsecret\nand more'), 2);
+    assert.match(terminal.notes.join(), /too many arguments.+but got 3\./);
+    assert.doesNotMatch(terminal.notes.join(), /topsecret|and more/);
+  });
+
   const wrong: readonly (readonly [string[], RegExp])[] = [
     [[], /Usage: scalebus/],
     [['nothing'], /unknown command 'nothing'/],
