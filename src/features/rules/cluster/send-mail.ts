@@ -54,9 +54,13 @@ function toComparable(address: string): string {
   return address.replace(/[^@]*$/, (domain) => domainToASCII(domain) || domain);
 }
 
-/** A 5xx reply is permanent, and a 4xx reply is temporary (RFC 5321, 4.2.1). */
+/**
+ * A 5xx reply is permanent, and a 4xx reply is temporary (RFC 5321, 4.2.1). The mail client rejects a malformed address
+ * without asking the server, which is permanent too.
+ */
 function isPermanent(error: unknown): boolean {
-  return Number(readField(error, 'responseCode')) >= 500;
+  const isMalformed = readField(error, 'code') === 'EENVELOPE' && readField(error, 'command') === 'API';
+  return isMalformed || Number(readField(error, 'responseCode')) >= 500;
 }
 
 function listDeferred(result: unknown): readonly string[] {

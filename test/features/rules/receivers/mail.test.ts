@@ -88,6 +88,8 @@ describe('the session with a mail server', () => {
         details: { deferred: ['later@X.test'] },
       });
       await assert.rejects(send('later@x.test', 'nobody@x.test'), { code: 'unavailable' });
+      await assert.rejects(send('b@x.test', 'c@x..test'), { message: /refused c@x..test$/, details: { deferred: [] } });
+      await assert.rejects(send('c@x..test'), { code: 'rejected' });
     } finally {
       server.close();
     }
