@@ -51,7 +51,7 @@ function readOfPackage(name: string, file: string): string {
 
 const require = createRequire(import.meta.url);
 
-/** Whether an import names a package that has no CommonJS form. Some supported versions of Node.js cannot require such a package. */
+/** Whether an import names a package that has no CommonJS form. Jest cannot require such a package. */
 export function isModuleOnly(name: string): boolean {
   if (name.startsWith('.') || isBuiltin(name)) return false;
   const file = require.resolve(name);

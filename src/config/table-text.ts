@@ -44,9 +44,7 @@ export function createTableDecoder(): (chunk: Uint8Array, isLast: boolean) => st
     decoder ??= findDecoder(bytes);
     let text: string;
     try {
-      const activeDecoder = decoder ?? new TextDecoder();
-      // Without `stream`, some versions of Node.js take Windows-1252 for Latin-1.
-      text = activeDecoder.decode(bytes, { stream: true }) + (isLast ? activeDecoder.decode() : '');
+      text = (decoder ?? new TextDecoder()).decode(bytes, { stream: !isLast });
     } catch {
       // The decoder's error has no position, so decode again leniently, and take the text before the first replacement
       // character. Skip leading ones, because a chunk may begin inside a character.

@@ -40,7 +40,7 @@ describe('the NestJS guide', function nestGuide() {
 
   before(async () => {
     folder = new UserFolder();
-    await folder.type(`npm install ${await packInto(folder)} typescript@6 @types/node@20 reflect-metadata`);
+    await folder.type(`npm install ${await packInto(folder)} typescript@6 @types/node@26 reflect-metadata`);
   });
   after(async () => {
     await folder.stop();

@@ -14,9 +14,7 @@ export function decodeResponseBody(bytes: Uint8Array, contentType: string): stri
   if (decoder.encoding === 'utf-8' || (decoder.encoding === 'windows-1252' && isUtf8(bytes))) {
     return new TextDecoder().decode(bytes);
   }
-  // Without `stream`, some versions of Node.js read the bytes 0x80 to 0x9f of windows-1252, such as €, as control
-  // characters.
-  return decoder.decode(bytes, { stream: true }) + decoder.decode();
+  return decoder.decode(bytes);
 }
 
 /**
