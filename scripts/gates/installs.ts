@@ -1,7 +1,7 @@
 /** The programs of other projects that gates need. `.ci/run` installs them. */
 
 /**
- * Each entry begins with its source. `apt` is followed by packages of Debian, and `pip` by a variable and a file of requirements.
+ * Each entry begins with its source. `apt` is followed by packages of Debian, and `pip` by a variable, a Python and a file of requirements.
  * `conda` is followed by a variable, a package of conda-forge, and the path in the package that the variable names.
  */
 const installs: readonly (readonly [gates: RegExp, install: string])[] = [
@@ -30,8 +30,10 @@ const installs: readonly (readonly [gates: RegExp, install: string])[] = [
   [/^servers\/.*device/, 'apt libcoap3-bin python3-pymodbus python3-serial-asyncio'],
   [/^servers\/proxies/, 'apt haproxy nginx libnginx-mod-stream python3'],
   [/^(?:servers|downloads)\/deployment/, 'apt prometheus docker-compose systemd'],
-  [/^servers\/languages/, 'pip CLIENTS_PYTHON test/servers/languages/requirements.txt'],
-  [/^servers\/thingsboard/, 'pip THINGSBOARD_PYTHON test/servers/thingsboard/requirements.txt'],
+  [/^servers\/languages/, 'pip CLIENTS_PYTHON python3 test/servers/languages/requirements.txt'],
+  // The gateway's OPC UA library fails from Python 3.14 on, so it gets the Python of Debian.
+  [/^servers\/thingsboard/, 'apt python3-venv'],
+  [/^servers\/thingsboard/, 'pip THINGSBOARD_PYTHON /usr/bin/python3 test/servers/thingsboard/requirements.txt'],
 ];
 
 /** What the gates with these names need, as lines for `.ci/run`. */
