@@ -9,7 +9,8 @@ import { builtCommand } from './built-package.js';
 /**
  * For each of the given loads of the event loop, it allocates until two full collections have passed, and keeps the last 64 MB.
  * A load between 0 and 1 is the share of the seconds in which the event loop is never idle. Before the first load, the loop is idle for `IDLE_START_MS`.
- * It prints the largest sizes during the last load, in MiB, and ends the process before the node starts.
+ * It prints two sizes of the last load in MiB, and ends the process before the node starts: the median of a semi-space, which V8 lets overflow
+ * while it marks the old generation, and the maximum of the old generation.
  */
 const workload = `
 import { getHeapSpaceStatistics } from 'node:v8';
@@ -28,22 +29,25 @@ for (const load of process.env.LOADS.split(',').map(Number)) {
     const utilization = Number(since !== undefined && (samples++ % 4) / 4 < load);
     return { utilization, active: sampleMs * utilization, idle: sampleMs * (1 - utilization) };
   };
-  young = old = collections = 0;
+  young = [];
+  old = collections = 0;
   for (let count = 0; count < 60_000 || collections < 2; count += 1) {
     kept[count % 8000] = new Array(1000);
     if (count % 100 > 0) continue;
     await new Promise(setImmediate);
     for (const space of getHeapSpaceStatistics()) {
-      if (space.space_name === 'new_space') young = Math.max(young, space.space_size);
+      if (space.space_name === 'new_space') young.push(space.space_used_size + space.space_available_size);
       if (space.space_name === 'old_space') old = Math.max(old, space.space_used_size);
     }
   }
 }
-process.stdout.write([young >> 20, old >> 20].join(), () => process.exit());
+process.stdout.write([young.sort((a, b) => a - b)[young.length >> 1] >> 20, old >> 20].join(), () => process.exit());
 await new Promise(() => undefined);`;
 
 /** The garbage that survives an incremental collection depends on the speed of the machine. */
 const atomic = ['--no-incremental-marking', '--single-threaded-gc'];
+/** V8 would soon allocate the arrays of the workload in the old generation, and the young one would never grow. */
+const allYoung = ['--no-allocation-site-pretenuring'];
 
 describe('the heap of scalebus node', () => {
   let folder: string;
@@ -79,33 +83,36 @@ describe('the heap of scalebus node', () => {
     return { young, old };
   }
 
+  /** Whether the young and the old generation have grown to the sizes that V8 chooses by itself. */
+  async function hasGrown(loads: readonly number[], variables?: Readonly<Record<string, string>>): Promise<object> {
+    const { young } = await measure(loads, allYoung, variables);
+    const { old } = await measure(loads, atomic, variables);
+    return { young: young > 24, old: old >= 190 };
+  }
+
   it('keeps little free memory', async () => {
-    const { young, old } = await measure([0], atomic);
-    assert.ok(young <= 50 && old < 190, `${young} MiB young, ${old} MiB old`);
+    assert.deepEqual(await hasGrown([0]), { young: false, old: false });
   });
 
   it('grows freely while the node is busy', async () => {
-    const { young, old } = await measure([0, 1], atomic);
-    assert.ok(young > 50 || old >= 190, `${young} MiB young, ${old} MiB old`);
+    assert.deepEqual(await hasGrown([0, 1]), { young: true, old: true });
   });
 
   it('does not grow for short spikes, so that it need not be shrunk after them', async () => {
-    const { young, old } = await measure([0.5], atomic);
-    assert.ok(young <= 50 && old < 190, `${young} MiB young, ${old} MiB old`);
+    assert.deepEqual(await hasGrown([0.5]), { young: false, old: false });
   });
 
   it('grows for short spikes while the node starts', async () => {
-    const { young, old } = await measure([0.5], atomic, { IDLE_START_MS: '0' });
-    assert.ok(young > 50 || old >= 190, `${young} MiB young, ${old} MiB old`);
+    assert.deepEqual(await hasGrown([0.5], { IDLE_START_MS: '0' }), { young: true, old: true });
   });
 
   it('has a small young generation again after a busy time', async () => {
-    const { young } = await measure([1, 0, 0], []);
-    assert.ok(young <= 50, `${young} MiB young`);
+    const { young } = await measure([1, 0, 0], allYoung);
+    assert.ok(young <= 24, `${young} MiB young`);
   });
 
   it('has the size that the user has set', async () => {
-    const { young } = await measure([0], atomic, { NODE_OPTIONS: '--max_semi_space_size=32' });
-    assert.ok(young > 50, `${young} MiB young`);
+    const { young } = await measure([0], allYoung, { NODE_OPTIONS: '--max_semi_space_size=32' });
+    assert.ok(young > 24, `${young} MiB young`);
   });
 });
