@@ -3,6 +3,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { connect as dialRaw } from 'node:net';
 import { promisify } from 'node:util';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
+import { generate } from 'mqtt-packet';
 import { startFleet } from '../../examples/demo/devices.js';
 import { createLocalBus } from '../../src/cluster/bus/create-local-bus.js';
 import { TcpConnections } from '../../src/io/transport/tcp-connections.js';
@@ -89,8 +90,11 @@ describe('MQTT over TCP', function overTcp() {
     it(`accepts QoS 2 and retained messages at protocol level ${protocolVersion}, once each`, async () => {
       const open = await openGateway();
       const client = await open.connect({ protocolVersion, clientId: 'b1' });
+      // The gateway tells MQTT 5 clients that it retains nothing. This client obeys that, but other devices do not.
+      const retained = { topic: 'boiler/b1/report', payload: '{}', qos: 2, retain: true, dup: false } as const;
+      const messageId = 1 + ((client.getLastMessageId() + 1000) % 0xffff);
+      client.stream.write(generate({ cmd: 'publish', messageId, ...retained }, { protocolVersion }));
       await client.publishAsync('boiler/b1/report', '{}', { qos: 2 });
-      await client.publishAsync('boiler/b1/report', '{}', { qos: 2, retain: true });
       assert.equal(client.connected, true);
       assert.deepEqual(open.seen.length, 3);
       await open.close();
