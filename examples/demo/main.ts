@@ -2,7 +2,8 @@
  * `npm start`: three node processes, twenty devices, rules, and a live view of what the observer sees. A process that dies starts again
  * under its name. `--once` ends when enough events have crossed the cluster, and prints a summary as JSON.
  *
- * To use a copy of this folder elsewhere, install scalebus as the README says, and `npm install tsx log-update picocolors`.
+ * To use a copy of this folder elsewhere, install scalebus as the README says, then run `npm pkg set type=module` and
+ * `npm install tsx log-update picocolors`.
  */
 import { createLogUpdate } from 'log-update';
 import { startBoiler } from './boiler.js';
@@ -43,8 +44,8 @@ const drawing = once ? undefined : setInterval(draw, 500);
 const deadline = once
   ? setTimeout(() => end(1, `not reached within ${onceTimeoutMs / 1000} s`), onceTimeoutMs)
   : undefined;
-process.on('SIGINT', () => end(0));
-process.on('SIGTERM', () => end(0));
+process.on('SIGINT', () => end(0, 'interrupted'));
+process.on('SIGTERM', () => end(0, 'interrupted'));
 
 async function startDevices(urls: readonly string[]): Promise<readonly Pick<Fleet, 'stop'>[]> {
   fleet = await startFleet({ urls, count: 20 });
@@ -68,14 +69,14 @@ async function stop(code: number, reason: string | undefined): Promise<void> {
   await Promise.all(((await devices) ?? []).map((part) => part.stop()));
   await children.stop();
   screen.done();
-  if (once) console.log(JSON.stringify(summarize(last, code, reason), undefined, 2));
+  if (once) console.log(JSON.stringify(summarize(last, reason), undefined, 2));
   process.exit(code);
 }
 
-function summarize(last: View | undefined, code: number, reason: string | undefined): object {
+function summarize(last: View | undefined, reason: string | undefined): object {
   const sorted = [...(last?.lastRoundTripsMs ?? [])].toSorted((left, right) => left - right);
   return {
-    ok: code === 0,
+    ok: reason === undefined,
     ...(reason === undefined ? {} : { reason, goal }),
     ...last?.seen,
     members: last?.members.map((member) => `${member.name} ${member.status}`).toSorted() ?? [],

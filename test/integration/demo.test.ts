@@ -50,6 +50,14 @@ describe('the demo', function demo() {
     assert.equal((JSON.parse(program.out) as Record<string, unknown>)['ok'], true);
   });
 
+  it('--once does not report success if it is interrupted before its goal', async () => {
+    const program = startDemo(copy);
+    await eventually('the observer is up', () => starts(program, 'observer').length === 1, startMaxMs);
+    program.kill('SIGTERM');
+    await program.exit();
+    assert.partialDeepStrictEqual(JSON.parse(program.out), { ok: false, reason: 'interrupted' });
+  });
+
   it('prints the address of a console that shows it, and leaves no process behind when it is interrupted', async () => {
     const program = startDemo(copy);
     await eventually('the observer is up', () => starts(program, 'observer').length === 1, startMaxMs);
