@@ -6,13 +6,17 @@ export const versionsCheck = 'versions in the cluster';
 
 const namesShown = 5;
 
-/** Reports the version of this process. */
-export function describeVersion(): Finding {
-  return {
-    check: 'version',
-    result: 'ok',
-    text: `scalebus ${versionToText(ownVersion)} on Node.js ${process.versions.node}`,
-  };
+/** The oldest supported major version of Node.js, as in `engines` of package.json. */
+const nodejsMajorMin = 26;
+
+/** Reports the version of this process, and warns if its Node.js is not supported. */
+export function describeVersion(nodejsVersion: string = process.versions.node): Finding {
+  return warnUnless(
+    Number.parseInt(nodejsVersion, 10) >= nodejsMajorMin,
+    'version',
+    `scalebus ${versionToText(ownVersion)} on Node.js ${nodejsVersion}`,
+    `install Node.js ${nodejsMajorMin} or later`,
+  );
 }
 
 /**

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { compareVersions } from '../../../src/host/operations-service/version-checks.js';
+import { readFileSync } from 'node:fs';
+import { compareVersions, describeVersion } from '../../../src/host/operations-service/version-checks.js';
 import { versionTag } from '../../../src/host/node-version.js';
 
 function compare(...nodes: readonly (readonly [node: string, version: string])[]): string {
@@ -8,6 +9,16 @@ function compare(...nodes: readonly (readonly [node: string, version: string])[]
 }
 
 describe('the version check', () => {
+  it('warns about a Node.js that package.json does not allow', () => {
+    const { engines } = JSON.parse(readFileSync('package.json', 'utf8')) as { engines: { node: string } };
+    const oldest = Number(engines.node.replace('>=', ''));
+    assert.equal(describeVersion(`${oldest}.0.0`).result, 'ok');
+    assert.partialDeepStrictEqual(describeVersion(`${oldest - 1}.9.0`), {
+      result: 'warning',
+      advice: `install Node.js ${oldest} or later`,
+    });
+  });
+
   it('passes with one version, and names the first nodes', () => {
     const nodes = ['g', 'f', 'e', 'd', 'c', 'b', 'a'].map((name) => [name, '0.2.0'] as const);
     assert.equal(compare(...nodes), 'ok 0.2.0 on a, b, c, d, e and 2 more');
