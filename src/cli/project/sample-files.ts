@@ -130,7 +130,9 @@ const directory = defineService('directory', { version: '1.0.0', methods: { add:
 async function setUp(node) {
   service.start(node);
   node.rpc.register(directory, {
-    add: async (id) => void (await node.devices.put(\`boiler/\${String(id)}\`)),
+    add: async (id) => {
+      await node.devices.put(\`boiler/\${String(id)}\`);
+    },
     limitOf: async (id) => (await node.devices.get(\`boiler/\${String(id)}\`)).settings?.limit,
   });
   // A node keeps a part of the devices from its first use of them.
