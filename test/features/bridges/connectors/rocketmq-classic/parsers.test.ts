@@ -34,7 +34,7 @@ async function checkDamaged(good: Uint8Array, read: (bytes: Uint8Array) => unkno
     try {
       read(bytes);
     } catch (error) {
-      assert.match(String(readField(error, 'code')), /^(protocol|incompatible)$/, String(error));
+      assert.equal(readField(error, 'code'), 'protocol', String(error));
     }
   };
   await fc.assert(fc.property(edits, fc.constantFrom(0, 0, 1, 9), check), runs);
