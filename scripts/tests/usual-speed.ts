@@ -1,4 +1,4 @@
-/** A plugin of Mocha. It lets each test run at the speed that a program would have, whatever Mocha and earlier tests have turned on. */
+/** A plugin of Mocha. It lets each test run at the speed that a program would have, whatever Mocha has turned on. */
 import { executionAsyncResource } from 'node:async_hooks';
 
 // Mocha asks for stacks without a limit. A simulation makes many errors, and each frame costs time. This is the limit of Node.js.
