@@ -21,7 +21,7 @@ export function listCopyEntries(natsServer: ServerProgram): Entry[] {
       family: 'kafka',
       module: 'bench/peers/java/KafkaStream.java',
       settings:
-        '4.1.2, one partition, three replicas, acks=all, flush.messages 1 or its default; the Java client, batches of 128 KiB',
+        '4.4.0, one partition, three replicas, acks=all, flush.messages 1 or its default; the Java client, batches of 128 KiB',
       java: true,
       project: 'test/servers/kafka',
     },
