@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Consumer, stringDeserializers } from '@platformatic/kafka';
+import { loadPeer } from '../../src/io/nodejs/optional-peers.js';
 import { Crew } from '../harness/agents.js';
 import { createKafkaTopic, fetchKafka, kafkaClientOptions, startKafka } from '../harness/kafka-server.js';
 import type { Run } from '../harness/run.js';
@@ -57,6 +57,7 @@ async function startWriter(crew: Crew, role: string, port: number, data: string)
 }
 
 async function checkRecords(port: number, topic: string): Promise<void> {
+  const { Consumer, stringDeserializers } = await loadPeer('kafka', 'the bench');
   const consumer = new Consumer({
     ...kafkaClientOptions(port),
     groupId: topic,

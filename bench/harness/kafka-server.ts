@@ -4,7 +4,8 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { Admin } from '@platformatic/kafka';
+import type { Admin } from '@platformatic/kafka';
+import { loadPeer } from '../../src/io/nodejs/optional-peers.js';
 import { quickJava } from './java-flags.js';
 import { buildJava, type JavaBuild } from './java.js';
 import { freePort } from './ports.js';
@@ -95,7 +96,9 @@ export async function startKafka(
 
 /** Runs calls with a client for administration. */
 export async function withKafkaAdmin<T>(port: number, use: (admin: Admin) => Promise<T>): Promise<T> {
-  const admin = new Admin(kafkaClientOptions(port));
+  // A plain import of the client fails under tsx, which runs the bench.
+  const kafka = await loadPeer('kafka', 'the bench');
+  const admin = new kafka.Admin(kafkaClientOptions(port));
   try {
     return await use(admin);
   } finally {

@@ -18,12 +18,12 @@ import {
   tlsFiles,
 } from '../features/bridges/connectors/connector-rig.js';
 import { checkContract } from '../features/bridges/contract/contract.js';
-import { eventually, typescriptFlags } from '../integration/process-fixture.js';
+import { eventually, rootFolder, typescriptFlags } from '../integration/process-fixture.js';
 import { UserFolder } from '../package/user-folder.js';
 import { skipBecause } from './needs.js';
 
-/** Runs a bridge of this checkout with the client that is installed beside the program, for one record each way. */
-const otherClientProgram = (fields: object): string => `
+/** Makes a program use the client that is installed beside it. */
+const useOtherClient = `
 import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 
@@ -35,6 +35,10 @@ registerHooks({
     return { url: client, shortCircuit: true };
   },
 });
+`;
+
+/** Runs a bridge of this checkout, for one record each way. */
+const exchangeProgram = (fields: object): string => `
 const { createNode } = await import('scalebus');
 const node = createNode({ port: 0, seeds: [], data: 'data' });
 await node.start();
@@ -258,10 +262,23 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     await folder.type('npm install --prefix . @platformatic/kafka@1.35.0');
     const [out, source] = [await newTopic(2), await newTopic(2)];
     const fields = { ...forwardTo(out), ...readFrom(source), compression: 'snappy', ack: 'delivered' };
-    folder.write('run.mjs', otherClientProgram(fields));
+    folder.write('run.mjs', useOtherClient + exchangeProgram(fields));
     await put(source, ['from outside']);
     const printed = await folder.type(`node ${typescriptFlags.join(' ')} run.mjs`);
     assert.match(printed, /^client 1\.35\./m);
+    assert.match(printed, /^got from outside$/m);
+    assert.equal((await read(out))[0]?.value, 2);
+  });
+
+  it('sends and receives in a program that tsx runs', async () => {
+    const folder = new UserFolder();
+    rig.onEnd(() => folder.stop().then(() => folder.remove()));
+    const [out, source] = [await newTopic(2), await newTopic(2)];
+    folder.write('run.mts', exchangeProgram({ ...forwardTo(out), ...readFrom(source), ack: 'delivered' }));
+    await put(source, ['from outside']);
+    const printed = await folder.type(
+      `${rootFolder}/node_modules/.bin/tsx --tsconfig ${rootFolder}/tsconfig.json run.mts`,
+    );
     assert.match(printed, /^got from outside$/m);
     assert.equal((await read(out))[0]?.value, 2);
   });

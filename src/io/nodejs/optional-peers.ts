@@ -56,7 +56,7 @@ const peers: { readonly [Name in keyof Peers]: Peer<Peers[Name]> } = {
   kafka: {
     install: '@platformatic/kafka@2',
     versions: { '@platformatic/kafka': ['1.35.0'] },
-    load: (fail) => import('@platformatic/kafka').catch(fail),
+    load: (fail) => import('@platformatic/kafka').catch(fail).then(toRequiredKafka),
   },
   mysql: {
     install: 'mysql2@3',
@@ -157,6 +157,18 @@ export async function findPeerError(name: keyof Peers, subject: string): Promise
   }
   const [result] = await Promise.allSettled([loadPeer(name, subject)]);
   return result.status === 'rejected' ? withoutCode(errorText(result.reason)) : undefined;
+}
+
+/**
+ * The Kafka client loads its codecs with `require`. Node.js shares a module between `import` and `require`, but tsx
+ * makes a second copy, and the imported client then rejects the buffers of every request. So we use the required copy,
+ * unless the client is bundled.
+ */
+function toRequiredKafka(imported: typeof Kafka): typeof Kafka {
+  const name = '@platformatic/kafka';
+  if (findVersion(name) === undefined) return imported;
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- it is the package that was just imported
+  return createRequire(import.meta.url)(name) as typeof Kafka;
 }
 
 function isInRange(version: string, [from, below]: readonly [from: string, below?: string]): boolean {
