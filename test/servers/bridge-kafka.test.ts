@@ -270,16 +270,17 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     assert.equal((await read(out))[0]?.value, 2);
   });
 
-  it('sends and receives in a program that tsx runs', async () => {
+  it('sends and receives in a program that tsx runs, without a warning from the client', async () => {
     const folder = new UserFolder();
     rig.onEnd(() => folder.stop().then(() => folder.remove()));
     const [out, source] = [await newTopic(2), await newTopic(2)];
     folder.write('run.mts', exchangeProgram({ ...forwardTo(out), ...readFrom(source), ack: 'delivered' }));
     await put(source, ['from outside']);
     const printed = await folder.type(
-      `${rootFolder}/node_modules/.bin/tsx --tsconfig ${rootFolder}/tsconfig.json run.mts`,
+      `${rootFolder}/node_modules/.bin/tsx --tsconfig ${rootFolder}/tsconfig.json run.mts 2>&1`,
     );
     assert.match(printed, /^got from outside$/m);
+    assert.doesNotMatch(printed, /Warning.*kafka/);
     assert.equal((await read(out))[0]?.value, 2);
   });
 

@@ -1,5 +1,4 @@
-import type { Connection, Writer } from '@platformatic/kafka';
-import { readField } from '../../../../base/errors.js';
+import type { Connection, Reader, Writer } from '@platformatic/kafka';
 import { groupBy } from '../outcome.js';
 import type { KafkaClient } from './kafka-client.js';
 
@@ -10,50 +9,50 @@ export interface PartitionBatch {
   readonly bytes: Buffer;
 }
 
+/** Kafka's error code for each partition of each topic. */
+type ErrorCodes = Map<string, Map<number, number>>;
+
+const [produceKey, produceVersion] = [0, 7];
 const allReplicas = -1;
 const unknownError = -1;
 
-/**
- * Sends one Produce request, version 7. Resolves with Kafka's error code for each batch, which is 0 if it is stored.
- */
+/** Sends one Produce request. Resolves with Kafka's error code for each batch, which is 0 if it is stored. */
 export async function produce(
   { kafka, context }: KafkaClient,
   connection: Connection,
   batches: readonly PartitionBatch[],
 ): Promise<number[]> {
-  const write = (): Writer => {
-    const topics = groupBy(batches, ({ topic }) => topic);
-    const writer = kafka.Writer.create()
-      .appendString(null, false)
-      .appendInt16(allReplicas)
-      .appendInt32(context.sendTimeoutMs)
-      .appendInt32(topics.size);
-    for (const [topic, partitions] of topics) {
-      writer.appendString(topic, false).appendInt32(partitions.length);
-      for (const { partition, bytes } of partitions) writer.appendInt32(partition).appendBytes(bytes, false);
-    }
-    return writer;
-  };
-  // oxlint-disable-next-line typescript/no-deprecated -- version 1 of the client has no other entry point
-  const { api, parseResponse } = kafka.produceV7;
-  const response = await new Promise<unknown>((resolve, reject) => {
-    connection.send(api.key, api.version, write, parseResponse, false, false, (error, parsed) => {
-      // If one partition has failed, the whole response is inside the error.
-      const found = error === null ? parsed : readField(error, 'response');
-      if (found === undefined) reject(error);
-      else resolve(found);
+  const write = (): Writer => writeRequest(kafka.Writer.create(), batches, context.sendTimeoutMs);
+  const codes = await new Promise<ErrorCodes>((resolve, reject) => {
+    connection.send(produceKey, produceVersion, write, readResponse, false, false, (error, response) => {
+      if (response instanceof Map) resolve(response);
+      else reject(error);
     });
   });
-  const codes = new Map(
-    listAt(response, 'responses').map((topic) => [
-      readField(topic, 'name'),
-      new Map(listAt(topic, 'partitionResponses').map((one) => [readField(one, 'index'), readField(one, 'errorCode')])),
-    ]),
-  );
-  return batches.map(({ topic, partition }) => Number(codes.get(topic)?.get(partition) ?? unknownError));
+  return batches.map(({ topic, partition }) => codes.get(topic)?.get(partition) ?? unknownError);
 }
 
-function listAt(value: unknown, name: string): unknown[] {
-  const list = readField(value, name);
-  return Array.isArray(list) ? list : [];
+function writeRequest(writer: Writer, batches: readonly PartitionBatch[], timeoutMs: number): Writer {
+  const topics = groupBy(batches, ({ topic }) => topic);
+  writer.appendString(null, false).appendInt16(allReplicas).appendInt32(timeoutMs).appendInt32(topics.size);
+  for (const [topic, partitions] of topics) {
+    writer.appendString(topic, false).appendInt32(partitions.length);
+    for (const { partition, bytes } of partitions) writer.appendInt32(partition).appendBytes(bytes, false);
+  }
+  return writer;
+}
+
+/** The client library has a parser for this, but no way to import it that works without a warning in every version. */
+function readResponse(_id: number, _key: number, _version: number, reader: Reader): ErrorCodes {
+  const map = <Key, Value>(read: () => [Key, Value]): Map<Key, Value> => new Map(reader.readArray(read, false, false));
+  // Size of the skipped fields: the base offset, the append time and the log start offset.
+  const skippedBytes = 24;
+  return map(() => [
+    reader.readString(false),
+    map(() => {
+      const [partition, errorCode] = [reader.readInt32(), reader.readInt16()];
+      reader.skip(skippedBytes);
+      return [partition, errorCode];
+    }),
+  ]);
 }
