@@ -29,14 +29,15 @@ export function sizingText(lines: readonly Line[]): string {
     measured.map(({ line }) => `${line.cpu} with ${line.cores} cores, Node.js ${line.node}, commit ${line.commit}`),
   );
   return [
-    '| devices | report interval | reports per second | busy cores per node | p99 of the acknowledgement | memory per node | 30 days of history per node | CPU and memory |',
+    '| devices | report interval | reports per second | busy cores per node | p99 of the acknowledgement | memory per node | 30 days of history per node | source |',
     '| ---: | ---: | ---: | ---: | ---: | ---: | ---: | --- |',
     ...measured.map(({ fleet, line }) => toRow(fleet.devices, fleet, line)),
     ...calculatedDevices.flatMap((devices) => bases.map(({ fleet, line }) => toRow(devices, fleet, line))),
     '',
     `The measured rows are averages over three nodes on one machine (${[...runs].join('; ')}).`,
     'Those nodes share the pages of Node.js itself, so a node on its own machine needs some more memory.',
-    `The calculated rows scale those of ${toDigits(baseDevices)} devices in proportion, including the fixed cost of a node, so they are probably too high.`,
+    `The calculated rows scale the memory for ${toDigits(baseDevices)} devices in proportion, including the fixed cost of a node, so it is probably too high.`,
+    'They have no CPU figure, because CPU time does not grow in proportion to the fleet.',
     `Disk space is always calculated, for ${readingsPerReport} readings per report and ${bytesPerReading} bytes per reading, which assumes values with one or two decimals.`,
     ...missing.map(
       ({ devices, intervalSeconds }) => `${toDigits(devices)} devices at ${intervalSeconds} s have no result.`,
@@ -52,7 +53,7 @@ function toRow(devices: number, fleet: Fleet, line: FigureLine): string {
     toDigits(devices),
     `${fleet.intervalSeconds} s`,
     toDigits(rate),
-    toDigits(perNode('cores')),
+    isMeasured ? toDigits(perNode('cores')) : '',
     isMeasured ? `${toDigits(findFigure(line, 'p99 ms') ?? NaN)} ms` : '',
     `${toDigits(perNode('MiB'))} MiB`,
     `${toDigits((rate * monthSeconds * readingsPerReport * bytesPerReading) / 1e9)} GB`,

@@ -57,7 +57,7 @@ const singleRunSpread = 1 / 3;
 const ofFleet = {
   rival: 'rabbitmq',
   weaker: ['mosquitto', 'nats'],
-  note: 'The fleet has 10,000 MQTT devices that report once a minute, which makes 167 reports a second. Three nodes sync each report on two disks or more before they acknowledge it. scalebus also checks a model, runs an alarm rule and keeps a history, which the peer does not. Each figure of the fleet is a single run, and busy cores are those of all nodes together. The peer never waits for a batch, so its two sets of figures are two runs with the same settings, and show the noise.',
+  note: 'The fleet has 10,000 MQTT devices that report once a minute, which makes 167 reports a second. Three nodes sync each report on two disks or more before they acknowledge it. scalebus also checks a model, runs an alarm rule and keeps a history, which the peer does not. Each figure of the fleet is a single run, and busy cores are those of all nodes together. The peer never waits for a batch, so its two sets of figures are two runs with the same settings.',
 };
 const ofReports = { ...ofFleet, bench: 'plant', ours: 'scalebus-three-nodes' };
 const ofJobs = { bench: 'jobs', ours: 'scalebus', rival: 'bullmq-synced', weaker: ['bullmq-unsynced'] };

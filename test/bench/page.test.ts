@@ -13,7 +13,7 @@ describe('the bench page', () => {
     const text = sizingText([plantLine(ordinaryCase, 'scalebus-three-nodes', { cores: 0.3, MiB: 900, 'p99 ms': 230 })]);
     assert.deepEqual(text.split('\n').slice(2, 4), [
       '| 10,000 | 60 s | 170 | 0.1 | 230 ms | 300 MiB | 5.2 GB | measured |',
-      '| 20,000 | 60 s | 330 | 0.2 |  | 600 MiB | 10 GB | calculated |',
+      '| 20,000 | 60 s | 330 |  |  | 600 MiB | 10 GB | calculated |',
     ]);
   });
 
