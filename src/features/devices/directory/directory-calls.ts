@@ -45,6 +45,11 @@ export interface Eviction {
    * field, ends no session.
    */
   readonly stays?: number;
+  /**
+   * Set together with `stays` if the owner has reported the device as lost after this session began. The holder must
+   * announce the session again, because only it knows whether the device is still connected.
+   */
+  readonly wasReportedLost?: true;
 }
 
 /** Selects the devices of a slot whose names sort after `after`. */

@@ -2,7 +2,7 @@ import { throwRefusal, type Usage } from '../../../cluster/access/usage.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Secrets } from '../../../base/secrets.js';
 import type { DeviceEntry } from '../api.js';
-import { applyClaim, type Claim, isEndedByCluster, judgeClaim } from '../machine/presence.js';
+import { applyClaim, type Claim, isEndedByCluster, judgeClaim, wasLostAfterReconnect } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
 import { type DesiredStateLoader, desiredUnavailableError } from '../desired/desired-state-loader.js';
 import { type Activity, findLastConnection, mergeActivity, noActivity, withoutGrowth } from './activity.js';
@@ -403,6 +403,9 @@ export class DirectoryOwner implements Owners {
     if (currentClaim?.node !== claim.node && claim.isOld !== true) this.#evict(name, currentClaim, 'moved');
     if (!this.#isNodeAlive(claim)) this.#sweeper.restart();
     if (isEndedByCluster(claim)) this.#awaited.add(name, claim.sinceMs);
+    if (session !== undefined && claim.isOld !== true && wasLostAfterReconnect(currentClaim, claim)) {
+      evictions.push({ name, session: -1, version: 0, reason: 'moved', stays: session, wasReportedLost: true });
+    }
     return { ...record, claim: applyClaim(currentClaim, claim) };
   }
 

@@ -174,10 +174,7 @@ export class HeldDevices {
       // than anything at that node, so reset these fields to 0 to start a new session.
       if (previous.isAdopted === true) held.session = held.connectionNumber = held.renewAt = 0;
       this.onMessage(held);
-    } else {
-      this.outbox.logWithClaim(name, this.#createLine('connected', `${port.clientId} from ${port.remote}`));
-      this.#claimAndAnnounce(held);
-    }
+    } else this.#announceConnection(held);
     return new DeviceHandle(this, held);
   }
 
@@ -312,6 +309,12 @@ export class HeldDevices {
     this.#drop(held, reason === 'removed' ? 'kicked' : reason);
     if (reason === 'removed') this.outbox.forget(name);
     return true;
+  }
+
+  /** Repeats the announcement of a session, so that the device's events and log do not end with `node-lost`. */
+  announceAgain({ name, stays: noticeSession }: Eviction): void {
+    const held = this.find(name);
+    if (held !== undefined && held.session === noticeSession) this.#announceConnection(held);
   }
 
   /** Handles an `online` event of another node. Nodes of earlier releases send no session. */
@@ -493,6 +496,12 @@ export class HeldDevices {
       }),
     };
     this.outbox.claim(held.name, withoutUndefined(claim), false);
+  }
+
+  #announceConnection(held: HeldDevice): void {
+    const { name, port } = held;
+    this.outbox.logWithClaim(name, this.#createLine('connected', `${port.clientId} from ${port.remote}`));
+    this.#claimAndAnnounce(held);
   }
 
   /** Sends a new claim, and publishes `online`. */

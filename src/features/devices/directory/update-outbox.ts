@@ -89,6 +89,8 @@ export interface OutboxHandlers {
    * number than the device's current connection, whose number must then be raised.
    */
   raiseConnectionNumber(eviction: Eviction): void;
+  /** Called when the owner has reported a device as lost although it had already reconnected at this node. */
+  announceAgain(notice: Eviction): void;
   /** True if the device is online at this node. */
   holds(name: string, slot: number): boolean;
   /** Returns the `since` for a new entry of the device. */
@@ -493,14 +495,16 @@ export class UpdateOutbox {
       try {
         // `tell` applies the updates on the owner, and returns the sessions that this node must end.
         const evictions = await this.#owners.call(slot, 'tell', updates);
-        // An eviction with `stays` ends no session, and only makes the device raise its connection number. Handle those
-        // before `#confirm`, which would discard the sent values, although they may have to be sent again with the new
-        // number.
+        // An eviction with `stays` ends no session. If it raises the connection number, that must happen before
+        // `#confirm`, which would discard the sent values, although they may have to be sent again with the new number.
         for (const eviction of evictions) {
           if (eviction.stays !== undefined) this.#handlers.raiseConnectionNumber(eviction);
         }
         for (const sent of updates) this.#confirm(sent);
-        for (const eviction of evictions) if (eviction.stays === undefined) this.#handlers.evict(eviction);
+        for (const eviction of evictions) {
+          if (eviction.stays === undefined) this.#handlers.evict(eviction);
+          else if (eviction.wasReportedLost === true) this.#handlers.announceAgain(eviction);
+        }
       } catch (error) {
         reportRetry(this.#context, error);
         // A value that cannot be encoded must not block the state updates of its slot.

@@ -59,6 +59,32 @@ describe('the state of a device', () => {
     });
   }
 
+  it('ends with online in the events and the log if the device reconnects just as its node is found dead', async () => {
+    const { fleet, cluster, node, devices } = await startFleet();
+    const returning = Array.from({ length: 100 }, (_, index) => `p/d${index}`);
+    for (const name of returning) fleet.connect('n3', name).subscribe();
+    await cluster.pass(1000);
+    const events = watchTopics(node, '/device/*/*/online', '/device/*/*/offline');
+    cluster.network.faults.setEverywhere({ delayMinMs: 40, delayMaxMs: 40 });
+    cluster.kill('n3', 'reset');
+    // The reconnects are spread out, so that some claims are in transit when their owner sweeps the record.
+    for (const name of returning) {
+      fleet.connect('n2', name).subscribe();
+      await cluster.pass(20);
+    }
+    await cluster.pass(5000);
+    const timelines = new Set<string>();
+    for (const name of returning) {
+      const own = events.filter(({ device }) => `p/${String(device)}` === name);
+      const byTime = own.toSorted((one, other) => Number(one['timeMs']) - Number(other['timeMs']));
+      timelines.add(byTime.map(({ reason = 'online' }) => reason).join(' '));
+      assert.equal(own.at(-1)?.['node'], 'n2', name);
+      const [{ state }, log] = await cluster.settle(Promise.all([devices.get(name), devices.log(name)]));
+      assert.deepEqual([state, log.at(-1)?.kind], ['online', 'connected'], name);
+    }
+    assert.deepEqual([...timelines].toSorted(), ['node-lost online', 'online', 'online node-lost online']);
+  });
+
   it('is reported once for thousands of devices, a few per callback, and needs no responder per device @slow', async () => {
     const { reported, states, events, responders, eventsPerCallbackMax } = await loseNode(4500, 4);
     assert.deepEqual([reported, states, events, responders], [1500, 1500, 1500, 3]);
