@@ -416,7 +416,8 @@ export function checkHealth(reports: readonly NodeReport[]): void {
     ...resources.filter(needsAttention).map(({ id }) => id),
   ]);
   if (subjects.length === 0) return;
-  throw new ClusterError('remote', `the cluster needs attention: ${listNames([...new Set(subjects)])}`);
+  const names = listNames([...new Set(subjects)]);
+  throw new ClusterError('remote', `the cluster needs attention: ${names} (the status has a warning for each)`);
 }
 
 /**
