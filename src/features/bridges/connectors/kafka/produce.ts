@@ -46,7 +46,7 @@ function writeRequest(writer: Writer, batches: readonly PartitionBatch[], timeou
  * We do not use the parser of the client library. Version 2.20 warns if it is imported from the main entry point, and
  * version 1 has no other entry point.
  */
-function readResponse(_id: number, _key: number, _version: number, reader: Reader): ErrorCodes {
+export function readResponse(_id: number, _key: number, _version: number, reader: Reader): ErrorCodes {
   const map = <Key, Value>(read: () => [Key, Value]): Map<Key, Value> => new Map(reader.readArray(read, false, false));
   // Size of the skipped fields: the base offset, the append time and the log start offset.
   const skippedBytes = 24;
