@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import * as kafka from '@platformatic/kafka';
 import * as fc from 'fast-check';
 import { readResponse } from '../../../../src/features/bridges/connectors/kafka/produce.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 type Response = readonly (readonly [topic: string, partitions: readonly (readonly [number, number])[]])[];
 
@@ -31,6 +32,6 @@ describe('the Produce response of Kafka', () => {
       const expected = new Map(response.map(([topic, codes]) => [topic, new Map(codes)]));
       assert.deepEqual(readResponse(1, 0, 7, kafka.Reader.from(encode(response, offset))), expected);
     });
-    await fc.assert(property, { seed: 23, numRuns: 300 });
+    await fc.assert(property, fuzzRuns(300));
   });
 });

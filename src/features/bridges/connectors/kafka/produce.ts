@@ -43,7 +43,9 @@ function writeRequest(writer: Writer, batches: readonly PartitionBatch[], timeou
 }
 
 /**
- * We do not use the parser of the client library. Version 2.20 warns if it is imported from the main entry point, and
+ * Parses version 7 of the Produce response.
+ *
+ * We do not use the parser of the client library. Its version 2.20 warns if it is imported from the main entry point, and
  * version 1 has no other entry point.
  */
 export function readResponse(_id: number, _key: number, _version: number, reader: Reader): ErrorCodes {
