@@ -222,7 +222,7 @@ describe('the guide "Change a running cluster"', function () {
     await run(0, 'status', '--check');
     healthOf(gate).raise({ kind: 'lost', subject: 'stream a', message: 'a gap', remedy: 'send it again' });
     assert.match(await run(0, 'status'), /gate: ready.*\n.*stream a lost: a gap/);
-    assert.match(await run(1, 'status', '--check'), /needs attention: stream a/);
+    assert.match(await run(1, 'status', '--check'), /needs attention: stream a.* \(the status has the details\)/);
   });
 
   it('exports no secret, and rejects an export whose secret is missing', async () => {

@@ -417,7 +417,7 @@ export function checkHealth(reports: readonly NodeReport[]): void {
   ]);
   if (subjects.length === 0) return;
   const names = listNames([...new Set(subjects)]);
-  throw new ClusterError('remote', `the cluster needs attention: ${names} (the status has a warning for each)`);
+  throw new ClusterError('remote', `the cluster needs attention: ${names} (the status has the details)`);
 }
 
 /**
