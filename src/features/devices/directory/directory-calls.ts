@@ -38,18 +38,18 @@ export interface Eviction {
   readonly reason: 'moved' | 'kicked' | 'removed' | 'reported';
   /**
    * If set, the message evicts nothing. It is a notice for the session with this number, which keeps the device.
+   * `session` is then -1, so that a node of an earlier release, which does not know this field, ends no session.
    *
-   * Values are ordered by the number of the connection through which they arrived. The record has values with the
-   * higher number `version`, so all new values of this session would wrongly count as older. The holder must raise its
-   * connection number above that. `session` is then -1, so that a node of an earlier release, which does not know this
-   * field, ends no session.
+   * Values are ordered by the number of the connection through which they arrived. If the record has values with a
+   * higher number, all new values of this session would wrongly count as older. `version` is then that number, and the
+   * holder must raise its own above it. Otherwise `version` is 0.
    */
   readonly stays?: number;
   /**
-   * Set together with `stays` if the owner has reported the device as lost after this session began. The holder must
-   * announce the session again, because only it knows whether the device is still connected.
+   * Set in a notice if the device's log says `node-lost` after its last connection. The holder must announce the device
+   * again with a higher version than this one. The owner cannot do that, because the device may have left meanwhile.
    */
-  readonly wasReportedLost?: true;
+  readonly lostVersion?: number;
 }
 
 /** Selects the devices of a slot whose names sort after `after`. */

@@ -2,7 +2,7 @@ import { throwRefusal, type Usage } from '../../../cluster/access/usage.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Secrets } from '../../../base/secrets.js';
 import type { DeviceEntry } from '../api.js';
-import { applyClaim, type Claim, isEndedByCluster, judgeClaim, wasLostAfterReconnect } from '../machine/presence.js';
+import { applyClaim, type Claim, isEndedByCluster, isDerivedByOwner, judgeClaim } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
 import { type DesiredStateLoader, desiredUnavailableError } from '../desired/desired-state-loader.js';
 import { type Activity, findLastConnection, mergeActivity, noActivity, withoutGrowth } from './activity.js';
@@ -341,12 +341,16 @@ export class DirectoryOwner implements Owners {
       this.onDrop(name, 'saved values have found no record of their device');
     }
     if (activity !== undefined) this.#refusals.note(name, activity.log, !isEmpty(withClaim));
+    if (activity === undefined && isDerivedByOwner(record.claim)) {
+      evictions.push(...findLostNotice(update, wire.activityOf(record)));
+    }
     // Activity does not create a record, or an unauthenticated client could fill the directory with refused names.
     if (activity === undefined || isEmpty(withClaim)) return withClaim;
     const stored = wire.activityOf(record);
     evictions.push(...findConnectionNumberNotice(name, withClaim.claim, stored, activity));
     this.#notifyOfLateValues(update, withClaim.claim);
     const merged = mergeActivity(stored, activity, (why) => this.onDrop(name, why));
+    evictions.push(...findLostNotice(update, merged));
     const bytes = wire.encode(merged);
     // Values from a backup or a data directory do not count as growth: they are already stored, under their own limit.
     const growth = (since ?? savedMs) === undefined ? bytes.length - (record.activity?.length ?? 0) : 0;
@@ -403,9 +407,6 @@ export class DirectoryOwner implements Owners {
     if (currentClaim?.node !== claim.node && claim.isOld !== true) this.#evict(name, currentClaim, 'moved');
     if (!this.#isNodeAlive(claim)) this.#sweeper.restart();
     if (isEndedByCluster(claim)) this.#awaited.add(name, claim.sinceMs);
-    if (session !== undefined && claim.isOld !== true && wasLostAfterReconnect(currentClaim, claim)) {
-      evictions.push({ name, session: -1, version: 0, reason: 'moved', stays: session, wasReportedLost: true });
-    }
     return { ...record, claim: applyClaim(currentClaim, claim) };
   }
 
@@ -462,6 +463,21 @@ function findConnectionNumberNotice(
   return storedIsFromLaterConnection
     ? [{ name, session: -1, version: storedConnection, reason: 'moved', stays: currentSession }]
     : [];
+}
+
+/**
+ * The owner can report a connected device as lost: its claim from another node was still in transit, or its node was
+ * not really dead. This returns a notice that makes the holder announce the device again. It depends on the log and not
+ * on the replaced claim, so a repeated update gets the notice too.
+ */
+function findLostNotice({ name, claim }: DirectoryUpdate, { log }: Activity): readonly Eviction[] {
+  if (claim?.session === undefined || claim.isOld === true) return [];
+  const lost = log.findLast(({ 3: kind, 4: text }) => kind === 'disconnected' && text === 'node-lost');
+  if (lost === undefined) return [];
+  // Versions are microseconds, but events have whole milliseconds. Within the same one, their order is unknown.
+  const lostVersion = lost[0] + 999;
+  if (log.some(({ 0: version, 3: kind }) => kind === 'connected' && version > lostVersion)) return [];
+  return [{ name, session: -1, version: 0, reason: 'moved', stays: claim.session, lostVersion }];
 }
 
 function isEmpty({ entry, claim, kept = [] }: DeviceRecord): boolean {

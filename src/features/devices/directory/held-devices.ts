@@ -311,10 +311,14 @@ export class HeldDevices {
     return true;
   }
 
-  /** Repeats the announcement of a session, so that the device's events and log do not end with `node-lost`. */
-  announceAgain({ name, stays: noticeSession }: Eviction): void {
+  /** Makes sure that the events and the log of a connected device do not end with `node-lost`. */
+  announceAgain(name: string, lostVersion: number): void {
     const held = this.find(name);
-    if (held !== undefined && held.session === noticeSession) this.#announceConnection(held);
+    if (held === undefined) return;
+    this.versions.observe(lostVersion);
+    // After a partition, the comparison with the owner has already published `online`, and only the log lacks its line.
+    if (held.version > lostVersion) this.log(name, 'connected', describeConnection(held));
+    else this.#announceConnection(held);
   }
 
   /** Handles an `online` event of another node. Nodes of earlier releases send no session. */
@@ -499,8 +503,7 @@ export class HeldDevices {
   }
 
   #announceConnection(held: HeldDevice): void {
-    const { name, port } = held;
-    this.outbox.logWithClaim(name, this.#createLine('connected', `${port.clientId} from ${port.remote}`));
+    this.outbox.logWithClaim(held.name, this.#createLine('connected', describeConnection(held)));
     this.#claimAndAnnounce(held);
   }
 
@@ -629,4 +632,8 @@ function findBackdateUs({ port, onlineForMs }: HeldDevice): number {
   // A device with `onlineForMs` outlives its connections, so an ended one must still replace the one before it.
   if (port.hasEnded === true && onlineForMs === undefined) return endedBackdateUs;
   return port.yieldsToOtherNode === true ? backdateUs : 0;
+}
+
+function describeConnection({ port }: HeldDevice): string {
+  return `${port.clientId} from ${port.remote}`;
 }

@@ -89,8 +89,8 @@ export interface OutboxHandlers {
    * number than the device's current connection, whose number must then be raised.
    */
   raiseConnectionNumber(eviction: Eviction): void;
-  /** Called when the owner has reported a device as lost although it had already reconnected at this node. */
-  announceAgain(notice: Eviction): void;
+  /** Called when the owner has reported a device as lost although it is connected to this node. */
+  announceAgain(name: string, lostVersion: number): void;
   /** True if the device is online at this node. */
   holds(name: string, slot: number): boolean;
   /** Returns the `since` for a new entry of the device. */
@@ -493,7 +493,7 @@ export class UpdateOutbox {
       await throttle.awaitTurn(Math.min(names.size, devicesPerTurn) / 2);
       const updates = this.#takeBatch(names);
       try {
-        // `tell` applies the updates on the owner, and returns the sessions that this node must end.
+        // `tell` applies the updates on the owner, and returns notices and the sessions that this node must end.
         const evictions = await this.#owners.call(slot, 'tell', updates);
         // An eviction with `stays` ends no session. If it raises the connection number, that must happen before
         // `#confirm`, which would discard the sent values, although they may have to be sent again with the new number.
@@ -503,7 +503,8 @@ export class UpdateOutbox {
         for (const sent of updates) this.#confirm(sent);
         for (const eviction of evictions) {
           if (eviction.stays === undefined) this.#handlers.evict(eviction);
-          else if (eviction.wasReportedLost === true) this.#handlers.announceAgain(eviction);
+          else if (eviction.lostVersion !== undefined)
+            this.#handlers.announceAgain(eviction.name, eviction.lostVersion);
         }
       } catch (error) {
         reportRetry(this.#context, error);

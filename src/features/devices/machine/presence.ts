@@ -106,15 +106,6 @@ export function toNodeLostClaim(current: Claim, wallMs: number): Claim {
 }
 
 /**
- * Whether the device had already reconnected when the owner stored `current` and reported it lost, because the new
- * `claim` was still in transit. A node that was wrongly thought dead is not meant: it announces its devices by itself.
- */
-export function wasLostAfterReconnect(current: Claim | undefined, claim: Claim): boolean {
-  if (current?.reason !== 'node-lost' || current.state !== 'offline' || claim.state !== 'online') return false;
-  return claim.sinceMs <= current.sinceMs && (claim.node !== current.node || claim.epoch !== current.epoch);
-}
-
-/**
  * Merges the claims that the two sides of a partition have stored for one device. The newer one wins.
  *
  * If their states differ, the result gets an odd version. The device's node only issues even versions, so it notices
@@ -128,6 +119,11 @@ export function mergeClaims(one: Claim | undefined, other: Claim | undefined): C
   const rank = ({ version, reason }: Claim): number => (reason === 'node-lost' ? version - 1.5 : version);
   const newest = rank(other) > rank(one) ? other : one;
   return one.state === other.state ? newest : { ...newest, version: toOdd(newest.version) };
+}
+
+/** Whether the owner has derived a claim after the loss of a node or a partition. */
+export function isDerivedByOwner(claim: Claim | undefined): boolean {
+  return claim !== undefined && claim.version % 2 === 1;
 }
 
 function toOdd(version: number): number {

@@ -78,9 +78,8 @@ describe('the state of a device', () => {
       const own = events.filter(({ device }) => `p/${String(device)}` === name);
       const byTime = own.toSorted((one, other) => Number(one['timeMs']) - Number(other['timeMs']));
       timelines.add(byTime.map(({ reason = 'online' }) => reason).join(' '));
-      assert.equal(own.at(-1)?.['node'], 'n2', name);
       const [{ state }, log] = await cluster.settle(Promise.all([devices.get(name), devices.log(name)]));
-      assert.deepEqual([state, log.at(-1)?.kind], ['online', 'connected'], name);
+      assert.deepEqual([state, byTime.at(-1)?.['node'], log.at(-1)?.kind], ['online', 'n2', 'connected'], name);
     }
     assert.deepEqual([...timelines].toSorted(), ['node-lost online', 'online', 'online node-lost online']);
   });
@@ -123,6 +122,7 @@ describe('the state of a device', () => {
         [`${name} online`, `${name} offline node-lost`, `${name} online`],
       );
       assert.equal(raw.findLast(({ device }) => device === name.slice(2))?.['reason'], undefined);
+      assert.equal((await cluster.settle(node.devices.log(name))).at(-1)?.kind, 'connected', name);
     }
   });
 

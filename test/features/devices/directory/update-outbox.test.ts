@@ -19,6 +19,7 @@ describe('large latest values that wait to be written to their records', () => {
       {
         evict: () => undefined,
         raiseConnectionNumber: () => undefined,
+        announceAgain: () => undefined,
         holds: () => true,
         findSince: () => 0,
         reportDrop: (name) => dropped.add(name),
@@ -57,6 +58,7 @@ describe('the latest values of many devices without a backup', () => {
       {
         evict: () => undefined,
         raiseConnectionNumber: () => undefined,
+        announceAgain: () => undefined,
         holds: () => true,
         findSince: () => 0,
         reportDrop: () => assert.fail(),
@@ -88,6 +90,7 @@ describe('the latest values of many devices with a backup', () => {
         {
           evict: () => undefined,
           raiseConnectionNumber: () => undefined,
+          announceAgain: () => undefined,
           holds: () => true,
           findSince: () => 0,
           reportDrop: () => assert.fail(),
