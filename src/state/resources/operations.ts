@@ -416,8 +416,8 @@ export function checkHealth(reports: readonly NodeReport[]): void {
     ...resources.filter(needsAttention).map(({ id }) => id),
   ]);
   if (subjects.length === 0) return;
-  const names = listNames([...new Set(subjects)]);
-  throw new ClusterError('remote', `the cluster needs attention: ${names} (the status has the details)`);
+  const listed = listNames([...new Set(subjects)]);
+  throw new ClusterError('remote', `the cluster needs attention: ${listed} (the status has the details)`);
 }
 
 /**
