@@ -2,7 +2,7 @@ import { throwRefusal, type Usage } from '../../../cluster/access/usage.js';
 import { ClusterError } from '../../../base/errors.js';
 import type { Secrets } from '../../../base/secrets.js';
 import type { DeviceEntry } from '../api.js';
-import { applyClaim, type Claim, isEndedByCluster, isDerivedByOwner, judgeClaim } from '../machine/presence.js';
+import { applyClaim, type Claim, isEndedByCluster, judgeClaim } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
 import { type DesiredStateLoader, desiredUnavailableError } from '../desired/desired-state-loader.js';
 import { type Activity, findLastConnection, mergeActivity, noActivity, withoutGrowth } from './activity.js';
@@ -341,9 +341,6 @@ export class DirectoryOwner implements Owners {
       this.onDrop(name, 'saved values have found no record of their device');
     }
     if (activity !== undefined) this.#refusals.note(name, activity.log, !isEmpty(withClaim));
-    if (activity === undefined && isDerivedByOwner(record.claim)) {
-      evictions.push(...findLostNotice(update, wire.activityOf(record)));
-    }
     // Activity does not create a record, or an unauthenticated client could fill the directory with refused names.
     if (activity === undefined || isEmpty(withClaim)) return withClaim;
     const stored = wire.activityOf(record);

@@ -53,6 +53,8 @@ export interface HeldDevice {
    * the version of the device's first claim. While it is 0, the next claim assigns it.
    */
   connectionNumber: number;
+  /** The version of the last claim that was published as `online`. A change to or from silent publishes none. */
+  announcedVersion: number;
   /** Tracks the device's clock. Created by the first report with a timestamp. */
   lag: ClockLag | undefined;
   /** Version of the latest claim. */
@@ -159,7 +161,7 @@ export class HeldDevices {
     held.lag = previous?.lag;
     this.#add(held);
     if (staysOnline) {
-      const { session, connectionNumber: connection, version, sinceMs } = previous;
+      const { session, connectionNumber: connection, version, announcedVersion, sinceMs } = previous;
       // The claim names the client through which commands are sent. If another client with a lasting connection, such
       // as a server, now sends the device's messages, the claim must be renewed.
       const keepsClaim = port.onlineForMs !== undefined || previous.port.clientId === port.clientId;
@@ -167,6 +169,7 @@ export class HeldDevices {
         session,
         connectionNumber: connection,
         version,
+        announcedVersion,
         sinceMs,
         renewAt: keepsClaim ? previous.renewAt : 0,
       });
@@ -317,7 +320,7 @@ export class HeldDevices {
     if (held === undefined) return;
     this.versions.observe(lostVersion);
     // After a partition, the comparison with the owner has already published `online`, and only the log lacks its line.
-    if (held.version > lostVersion) this.log(name, 'connected', describeConnection(held));
+    if (held.announcedVersion > lostVersion) this.log(name, 'connected', describeConnection(held));
     else this.#announceConnection(held);
   }
 
@@ -409,6 +412,7 @@ export class HeldDevices {
       connectionNumber: 0,
       lag: undefined,
       version: 0,
+      announcedVersion: 0,
       sinceMs: clock.wallMs(),
       lastMessageAt: now,
       renewAt: Infinity,
@@ -511,6 +515,7 @@ export class HeldDevices {
   #claimAndAnnounce(held: HeldDevice): void {
     this.#sendClaim(held);
     const { version, session, port, ref } = held;
+    held.announcedVersion = version;
     this.#announce(held, onlineTopic(ref), {
       remote: port.remote,
       version,

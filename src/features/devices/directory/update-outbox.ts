@@ -502,9 +502,9 @@ export class UpdateOutbox {
         }
         for (const sent of updates) this.#confirm(sent);
         for (const eviction of evictions) {
-          if (eviction.stays === undefined) this.#handlers.evict(eviction);
-          else if (eviction.lostVersion !== undefined)
-            this.#handlers.announceAgain(eviction.name, eviction.lostVersion);
+          const { name, stays, lostVersion } = eviction;
+          if (stays === undefined) this.#handlers.evict(eviction);
+          else if (lostVersion !== undefined) this.#handlers.announceAgain(name, lostVersion);
         }
       } catch (error) {
         reportRetry(this.#context, error);

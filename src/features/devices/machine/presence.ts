@@ -121,11 +121,6 @@ export function mergeClaims(one: Claim | undefined, other: Claim | undefined): C
   return one.state === other.state ? newest : { ...newest, version: toOdd(newest.version) };
 }
 
-/** Whether the owner has derived a claim after the loss of a node or a partition. */
-export function isDerivedByOwner(claim: Claim | undefined): boolean {
-  return claim !== undefined && claim.version % 2 === 1;
-}
-
 function toOdd(version: number): number {
   return version % 2 === 0 ? version + 1 : version;
 }

@@ -6,6 +6,7 @@ import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { DeviceProtocol } from '../../../../src/features/devices/api/device.js';
 import { findCommandError, findWatchErrors } from '../../../../src/testing/scenarios/devices/devices-checker.js';
 import { SimFleet } from '../../../../src/testing/scenarios/devices/sim-fleet.js';
+import { withReplication } from '../../../../src/testing/sim-cluster.js';
 import { EdgePair } from '../../edge/edge-pair.js';
 import { endOf, startFleet, watchStates, watchTopics } from './fleet-fixture.js';
 
@@ -124,6 +125,21 @@ describe('the state of a device', () => {
       assert.equal(raw.findLast(({ device }) => device === name.slice(2))?.['reason'], undefined);
       assert.equal((await cluster.settle(node.devices.log(name))).at(-1)?.kind, 'connected', name);
     }
+  });
+
+  it('is announced again after a partition in which it fell silent @slow', async () => {
+    const options = withReplication(['n1', 'n2', 'n3']);
+    const { fleet, cluster, node } = await startFleet({ policy: { silentAfterMs: 20_000 }, options });
+    const raw = watchTopics(node, '/device/*/*/online', '/device/*/*/offline');
+    for (const name of names) fleet.connect('n3', name).subscribe();
+    await cluster.pass(1000);
+    cluster.network.faults.partition(['n3'], ['n1', 'n2']);
+    await cluster.until(() => raw.some(({ reason }) => reason === 'node-lost'));
+    await cluster.pass(40_000);
+    cluster.network.faults.heal();
+    await cluster.pass(20_000);
+    const lastReasons = new Map(raw.map(({ device, reason }) => [device, reason]));
+    assert.deepEqual(new Set(lastReasons.values()), new Set([undefined]));
   });
 
   it('stays online for onlineForMs after each message, and is silent then', async () => {
