@@ -46,8 +46,9 @@ export interface Eviction {
    */
   readonly stays?: number;
   /**
-   * Set in a notice if the device's log says `node-lost` after its last connection. The holder must announce the device
-   * again with a higher version than this one. The owner cannot do that, because the device may have left meanwhile.
+   * Set in a notice if the device's log says `node-lost` after its last connection. It is the last version within that
+   * line's millisecond. The holder must follow it with a `connected` line and an `online` event, if there is none yet.
+   * The owner cannot do that, because the device may have left meanwhile.
    */
   readonly lostVersion?: number;
 }

@@ -314,7 +314,7 @@ export class HeldDevices {
     return true;
   }
 
-  /** Makes sure that the events and the log of a connected device do not end with `node-lost`. */
+  /** Logs the connection again, and publishes `online` unless that has happened since `lostVersion`. */
   announceAgain(name: string, lostVersion: number): void {
     const held = this.find(name);
     if (held === undefined) return;

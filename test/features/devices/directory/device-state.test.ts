@@ -140,6 +140,7 @@ describe('the state of a device', () => {
     await cluster.pass(20_000);
     const lastReasons = new Map(raw.map(({ device, reason }) => [device, reason]));
     assert.deepEqual(new Set(lastReasons.values()), new Set([undefined]));
+    assert.equal((await cluster.settle(node.devices.count())).silent, names.length);
   });
 
   it('stays online for onlineForMs after each message, and is silent then', async () => {
