@@ -46,9 +46,10 @@ export interface Eviction {
    */
   readonly stays?: number;
   /**
-   * Set in a notice if the device's log says `node-lost` after its last connection. It is the last version within that
-   * line's millisecond. The holder must follow it with a `connected` line and an `online` event, if there is none yet.
-   * The owner cannot do that, because the device may have left meanwhile.
+   * Set in a notice if the device's log has no `connected` line after its last `node-lost` line. The value is the
+   * version of the `node-lost` line plus 999 µs, because events have only millisecond timestamps. The holder must log
+   * the connection again, and publish `online` unless it has already published one with a higher version. The owner
+   * cannot do that, because the device may have left meanwhile.
    */
   readonly lostVersion?: number;
 }

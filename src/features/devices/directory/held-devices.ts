@@ -314,7 +314,10 @@ export class HeldDevices {
     return true;
   }
 
-  /** Logs the connection again, and publishes `online` unless that has happened since `lostVersion`. */
+  /**
+   * Handles a wrong `node-lost`: logs the connection again, and publishes `online` unless the last `online` is newer
+   * than `lostVersion`.
+   */
   announceAgain(name: string, lostVersion: number): void {
     const held = this.find(name);
     if (held === undefined) return;
